@@ -17,10 +17,11 @@ import { routeName } from "../../state/ingress/routes.ts";
 import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jobs/canary.ts";
 import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
 import { hasForerunner } from "../../state/ingress/heirs.ts";
-import type { Job } from "../../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../../state/jobs/job.ts";
 import { stepsIn } from "../../state/jobs/steps.ts";
 import {
   counts,
+  dependentBackends,
   isOutdated,
   openRollout,
   type Rollout,
@@ -224,7 +225,7 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
     }
     const isOutage =
       facts.lacksDatabase() ||
-      (hasOld && oldStatus(facts, route) === undefined && !isBrokenByStep(update));
+      (hasOld && oldStatus(facts, route) === undefined && !isBrokenByRelease(facts.job, update));
     const isExcused = update !== null && (known === undefined || isOutage);
     if (isOverdue && (isExcused || answers === null)) continue;
     if (isExcused || !failsSteadily(probed, task, service, isOverdue))
@@ -239,7 +240,14 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
   return PASSES;
 }
 
-export function isBrokenByStep(update: Rollout | null): boolean {
+/** Whether a step or a backend of the same release explains why the old version fails. */
+export function isBrokenByRelease(job: Job, update: Rollout | null): boolean {
+  const isNewer = (backend: string): boolean =>
+    serviceVersion(job, backend) > (update?.from?.version ?? Infinity);
+  return isBrokenByStep(update) || dependentBackends(job, update?.service ?? "").some(isNewer);
+}
+
+function isBrokenByStep(update: Rollout | null): boolean {
   return update?.answers?.afterStep?.hasAnswered === false;
 }
 

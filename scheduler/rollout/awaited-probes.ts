@@ -7,7 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
-import { isBrokenByStep, judgedParts, oldTasksOf, PROBED_TASKS } from "./answers.ts";
+import { isBrokenByRelease, judgedParts, oldTasksOf, PROBED_TASKS } from "./answers.ts";
 import { backendUpdate } from "./backends.ts";
 import { hasRecentData, routeChecks } from "./route-checks.ts";
 
@@ -71,7 +71,8 @@ function* ofRelease(
     const idOf = (task: Task): string =>
       probeId(task, routeName(route), isOutdated(job, task) ? step?.modifiedIndex : 0);
     const fails = (task: Task): boolean => isUp(task) && doubts.failsProbe(idOf(task));
-    const isExcused = isDown || (old.length > 0 && old.every(fails) && !isBrokenByStep(update));
+    const isExcused =
+      isDown || (old.length > 0 && old.every(fails) && !isBrokenByRelease(job, update));
     for (const [at, task] of fresh.entries())
       yield { id: idOf(task), task, route, isRepeated: isDoubted && at < PROBED_TASKS, isExcused };
     for (const task of old) yield { id: idOf(task), task, route, isRepeated: fresh.some(fails) };

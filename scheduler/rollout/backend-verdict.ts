@@ -18,10 +18,12 @@ import { startOf } from "./trial.ts";
 
 type Facts = Pick<AnswerFacts, "service" | "slots" | "answers" | "isDue">;
 
-function resultsOf({ probes }: BackendUpdate, { answers }: Facts, route: string): Probed[] {
-  return probes
-    .filter((probe) => routeName(probe.route) === route)
-    .map(({ id }) => answers?.probes.get(id) ?? UNPROBED);
+function probesOf({ probes }: BackendUpdate, route: string): BackendUpdate["probes"] {
+  return probes.filter((probe) => routeName(probe.route) === route);
+}
+
+function resultsOf(backend: BackendUpdate, { answers }: Facts, route: string): Probed[] {
+  return probesOf(backend, route).map(({ id }) => answers?.probes.get(id) ?? UNPROBED);
 }
 
 function isPending(probed: Probed): boolean {
@@ -60,9 +62,17 @@ export function awaitsBackendBaseline({ update, step }: BackendUpdate, { isDue }
   return !isDue((step.finishedAtMs ?? 0) + BASELINE_MS);
 }
 
-/** Judges an update that has replaced all its tasks. `task` is one of the new ones. */
-export function backendStanding(backend: BackendUpdate, facts: Facts, task: Task): Standing {
+/**
+ * Judges an update that has replaced all its tasks. `task` is one of the new ones. A route that
+ * fails in an old frontend is left to that frontend's update, whose failure then undoes both.
+ */
+export function backendStanding(
+  backend: BackendUpdate,
+  facts: Facts,
+  task: Task,
+): Standing & { readonly needsUpdateOf?: readonly string[] } {
   const { update, isExcused } = backend;
+  const needed = new Set<string>();
   // The probes begin when the last old task has ended.
   const sinceMs = facts.slots
     .flat()
@@ -79,10 +89,15 @@ export function backendStanding(backend: BackendUpdate, facts: Facts, task: Task
     const isOpen = results.some(isPending);
     if (status === null || !allFail(results) || (isOverdue && (isExcused || isOpen))) continue;
     if (isOpen) return { kind: "waits" };
+    const later = probesOf(backend, route).flatMap(({ updatedLater }) => updatedLater);
+    if (later.length > 0 && (status === 500 || !mayBeStarting)) {
+      for (const name of later) needed.add(name);
+      continue;
+    }
     if (isExcused || !results.every(isSteady))
       return { kind: "waits", awaited: { slot: task.slot, route, status, isOutage: isExcused } };
     const given = `${answerText(status)} for ${Math.round(forMs / 1_000)} s`;
     return { kind: "fails", detail: `${route} has given ${given}, and gave ${before} before` };
   }
-  return { kind: "passes" };
+  return { kind: "passes", ...(needed.size > 0 && { needsUpdateOf: [...needed] }) };
 }

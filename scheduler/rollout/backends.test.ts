@@ -2,12 +2,13 @@ import { describe, expect, test } from "vitest";
 import { rolloutField } from "../../node/core/views/jobs/rollout.ts";
 import { present } from "../../lib/assert.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isUp } from "../../state/tasks/task.ts";
+import { isUp, type Task } from "../../state/tasks/task.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { VisitedCluster } from "../../test/fixtures/visited-cluster.ts";
 
 type Changes = Partial<ServiceSpec>;
+type Status = (task: Task) => number;
 
 function needs(...names: string[]): Changes {
   const terms = { condition: "started", isRequired: true, restarts: false } as const;
@@ -74,6 +75,12 @@ class Site extends VisitedCluster {
     const app = job.spec.services.find(({ name }) => name === "app");
     return rolloutField(this.state, job, present(app, "it has the service")).rollout;
   }
+}
+
+/** A frontend answers only if the backend has its version. */
+function fitting(site: Site): Status {
+  return ({ spec }) =>
+    Number(spec.image) || (site.imagesOf("app").includes(spec.image ?? "") ? 200 : 502);
 }
 
 async function running(services: Record<string, Changes> = { app: {} }, web = needs("app")) {
@@ -198,7 +205,89 @@ test("the site recovers if one of two new backends is bad", async () => {
   expect(site.imagesOf("app")).toEqual(["v1"]);
 });
 
+describe.for([
+  ["three replicas", { ...needs("app"), replicas: 3 }],
+  ["one that stops first", { ...needs("app"), replicas: 1, update: { order: "stop-first" } }],
+] as const)("a release that also changes a frontend with %s", ([, web]) => {
+  async function released(webImage: string, appImage: string, statusOf?: (site: Site) => Status) {
+    const site = await running({ app: {} }, web);
+    site.statusOf = statusOf?.(site) ?? site.statusOf;
+    site.web.image = webImage;
+    site.deploy({ app: appImage });
+    await site.serve(12);
+    site.failOver();
+    expect(await site.untilQuiet()).toBeLessThan(100);
+    return [...site.imagesOf("web"), ...site.imagesOf("app")];
+  }
+
+  test.for(["500", "503"])("goes back whole if the backend gives %s", async (image) => {
+    expect(await released("v2", image)).toEqual(["v1", "v1"]);
+  });
+
+  test("goes back whole if only the new frontend fits the backend, and fails", async () => {
+    expect(await released("500", "v2", fitting)).toEqual(["v1", "v1"]);
+  });
+
+  test("keeps a backend that the old frontend fits", async () => {
+    const own = (): Status => (task) => Number(task.spec.image) || 200;
+    expect(await released("500", "v2", own)).toEqual(["v1", "v2"]);
+  });
+});
+
+test("a backend goes back with a frontend that does not start", async () => {
+  const site = await running();
+  site.web.image = "v2";
+  site.deploy({ app: "500" });
+  const isNew = ({ service, spec }: Task) => service === "web" && spec.image === "v2";
+  for (let second = 0; second < 60; second++) {
+    for (const task of site.live("j").filter(isNew)) site.report(task, "failed");
+    await site.serve(1);
+  }
+  expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v1"], ["v1"]]);
+});
+
+test("a backend goes back with the service between it and the frontend", async () => {
+  const site = await running({ app: needs("api"), api: {} });
+  site.statusOf = () => (site.imagesOf("api").includes("v1") ? 200 : 500);
+  site.deploy({ app: "v2", api: "500" });
+  await site.untilQuiet();
+  expect([site.imagesOf("app"), site.imagesOf("api")]).toEqual([["v1"], ["v1"]]);
+});
+
 describe("an update is not blamed", () => {
+  test("for the frontend of a later release", async () => {
+    const site = await running();
+    site.statusOf = fitting(site);
+    for (const image of ["v2", "500"]) {
+      site.web.image = image;
+      site.deploy({ app: "v2" });
+      await site.untilQuiet();
+    }
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v2"], ["v2"]]);
+  });
+
+  test.for([
+    ["the same release", "v1"],
+    ["the next release", "v2"],
+  ] as const)("for an outage while its frontend gets %s", async ([, first]) => {
+    const site = await running();
+    site.statusOf = fitting(site);
+    site.web.image = first;
+    site.deploy({ app: first });
+    await site.untilQuiet();
+    site.statusOf = () => 200;
+    site.web.image = "v3";
+    site.deploy({ app: "v2" });
+    await site.serve(2);
+    while (site.shown?.state === "running") await site.serve(1);
+    site.statusOf = () => 500;
+    await site.serve(100);
+    expect(site.rollout).toMatchObject({ kind: "update", state: "running" });
+    site.statusOf = () => 200;
+    await site.untilQuiet();
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v3"], ["v2"]]);
+  });
+
   test("if the site was broken before", async () => {
     const site = await running();
     site.statusOf = () => 500;
@@ -223,20 +312,21 @@ describe("an update is not blamed", () => {
 
   test("if the old frontend does not fit it, and the new one does", async () => {
     const site = await running();
-    site.statusOf = ({ spec }) => (site.imagesOf("app").includes(spec.image ?? "") ? 200 : 502);
+    site.statusOf = fitting(site);
     site.web.image = "v2";
     site.deploy({ app: "v2" });
-    await site.untilQuiet();
+    expect(await site.untilQuiet()).toBeLessThan(30);
     expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v2"], ["v2"]]);
   });
 
-  test("if it takes four minutes to open its port", async () => {
+  test.for(["v1", "v2"])("if it takes four minutes to listen, for a frontend %s", async (web) => {
     const site = await running();
     site.listen({ app: 0 });
     await site.serve(1);
     site.listen({ app: 240 });
     const serves = () => site.live("j").some((it) => it.service === "app" && it.listens?.length);
     site.statusOf = () => (serves() ? 200 : 502);
+    site.web.image = web;
     site.deploy({ app: "v2" });
     expect(await site.untilQuiet()).toBeGreaterThan(230);
     expect(site.imagesOf("app")).toEqual(["v2"]);

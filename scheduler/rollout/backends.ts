@@ -24,10 +24,18 @@ import { comparedUpdate, hasIngress, lastStepOf, PROBED_TASKS } from "./answers.
  * nginx. This file decides which probes of the frontend judge its update. See decision 0134.
  */
 
+interface Probe {
+  readonly id: string;
+  readonly task: Task;
+  readonly route: Route;
+  /** The services on its way whose updates are still to come, and may make it answer. */
+  readonly updatedLater: readonly string[];
+}
+
 export interface BackendUpdate {
   readonly update: Rollout;
   /** Sent before the update, after a step, and when no old task runs any longer. */
-  readonly probes: readonly { readonly id: string; readonly task: Task; readonly route: Route }[];
+  readonly probes: readonly Probe[];
   /** The step after which the old version serves, and has yet to answer. */
   readonly step: Task | undefined;
   /** Whether another service is down or is being updated, which explains a failed probe. */
@@ -48,14 +56,17 @@ export function backendUpdate(
   if (frontends.length === 0 || mayBeDatabase(job, service) || !hasIngress(state)) return null;
   const isExcused = isDisturbed(state, job, service);
   const probing = (of: readonly ServiceSpec[], afterIndex: number, step?: Task): BackendUpdate => {
-    const probes = of.flatMap((each) => probesOf(tasksOf(state, job, each), each, afterIndex));
+    const probes = of.flatMap((each) => {
+      const updatedLater = laterUpdates(state, job, each, service);
+      return probesOf(tasksOf(state, job, each), each, afterIndex, updatedLater);
+    });
     return { update, probes, step, isExcused };
   };
   if (update.answers === undefined) return probing(frontends, update.startedAtMs);
   const tasks = tasksOf(state, job, service);
   if (!hasOldTasks(state, job, service))
     return probing(
-      frontends.filter((frontend) => !isUpdatedLater(state, job, frontend, service)),
+      frontends,
       tasks.reduce((last, task) => Math.max(last, task.modifiedIndex), 0),
     );
   const [step, { afterStep }] = [lastStepOf(state, job, update), update.answers];
@@ -71,14 +82,15 @@ function probesOf(
   tasks: readonly Task[],
   frontend: ServiceSpec,
   afterIndex: number,
-): BackendUpdate["probes"] {
+  updatedLater: readonly string[],
+): readonly Probe[] {
   return tasks
     .filter((task) => isLive(task) && task.state === "running")
     .filter((task) => task.trial === undefined && !isPassive(task))
     .slice(0, PROBED_TASKS)
     .flatMap((task) =>
       probedRoutes(frontend).map((route) => {
-        return { id: probeId(task, routeName(route), afterIndex), task, route };
+        return { id: probeId(task, routeName(route), afterIndex), task, route, updatedLater };
       }),
     );
 }
@@ -117,20 +129,21 @@ function hasOldTasks(state: ClusterState, job: Job, service: ServiceSpec): boole
 }
 
 /**
- * Whether the frontend, or a service between it and the backend, still has its old version. That
- * version may not fit the new backend, and its update may wait for the backend's.
+ * Names the frontend and the services between it and the backend, if they still have their old
+ * versions. Those may not fit the new backend, and their updates may wait for the backend's.
  */
-function isUpdatedLater(
+function laterUpdates(
   state: ClusterState,
   job: Job,
   frontend: ServiceSpec,
   backend: ServiceSpec,
-): boolean {
+): readonly string[] {
   return job.spec.services
     .filter((each) => hasOldTasks(state, job, each))
-    .some(
+    .filter(
       (each) =>
         each === frontend ||
         (dependsOn(job, each, backend) && mayReach(state, job, frontend, each)),
-    );
+    )
+    .map(({ name }) => name);
 }

@@ -447,7 +447,11 @@ class Replacements {
       const next = { ...answers, awaited: standing.awaited };
       if (!same(next, answers)) this.#record(next);
     }
-    return standing.kind !== "passes";
+    if (standing.kind !== "passes") return true;
+    const { needsUpdateOf = [] } = standing;
+    if (same(needsUpdateOf, answers.needsUpdateOf ?? [])) return false;
+    this.#record({ ...answers, needsUpdateOf });
+    return true;
   }
 
   #awaitsBaseline(): boolean {

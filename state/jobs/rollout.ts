@@ -63,6 +63,13 @@ export function updatesAhead(job: Job, { dependsOn }: ServiceSpec): readonly Rol
     .filter(({ kind }) => kind === "update");
 }
 
+/** Names the backends since whose updates a route fails in the old version of this service. */
+export function dependentBackends(job: Job, service: string): readonly string[] {
+  return (job.rollouts ?? [])
+    .filter(({ answers }) => answers?.needsUpdateOf?.includes(service) === true)
+    .map((rollout) => rollout.service);
+}
+
 export function isOutdated(job: Job, task: Task): boolean {
   return task.version < serviceVersion(job, task.service);
 }

@@ -92,13 +92,14 @@ test("a renamed service fails no visit, and one that answers 500 gets none", LON
   expect(failures).toEqual([]);
 });
 
-function releaseApp(status: number, exit: number): Promise<string> {
+function releaseApp(status: number, exit: number, proxyVersion = 1): Promise<string> {
   const file = `name: proxied
 services:
   proxy:
     image: debian:13-slim
     command: [busybox, nc, -ll, -p, "80", -e, busybox, nc, app, "80"]
     init: true
+    environment: { VERSION: "${proxyVersion}" }
     x-orch: { domain: proxied.example.com }
   app:
     ${serverOf(status)}`;
@@ -112,7 +113,9 @@ test("a release that answers 500 behind the project's own proxy goes back", LONG
   );
   const visit = `curl -fsS --cacert root.crt --connect-to ::${servers[0]?.host} https://proxied.example.com`;
   expect(await laptop.sh(visit)).toContain("page");
-  await releaseApp(202, 0);
+  expect(await releaseApp(500, 1, 2)).toMatch(/rolled back[^]*status 500 for \d+ s/);
+  expect(await laptop.sh(visit)).toContain("page");
+  await releaseApp(202, 0, 2);
   await laptop.sh("orch down proxied");
 });
 

@@ -72,6 +72,46 @@ export function judgeRelease(world: SimWorld): void {
   release(world, site, kind, shape, prng);
   world.until(world.queue.nowMs + DOWN_MS);
   checkCommand(world, site, shape, prng);
+  releaseBackend(world, site, shape, prng);
+}
+
+/** Releases a backend, alone or with its frontend, while the manager crashes. */
+function releaseBackend(world: SimWorld, site: Site, shape: Shape, prng: Prng): void {
+  const [isBad, changesFrontend] = [prng.chance(600), prng.chance(600)];
+  const needs = {
+    service: "app",
+    condition: "started",
+    isRequired: true,
+    restarts: false,
+  } as const;
+  const file = (frontend: string, VERSION: string): UserCommand =>
+    put(
+      { ...web(frontend, shape), dependsOn: [needs] },
+      helper("app", { environment: { VERSION } }),
+    );
+  site.statusOf = () => 200;
+  if (outcomeOf(site, site.write(`${SITE} backend`, file("old", "old"))) !== "succeeded") return;
+  const backendOf = (state: ClusterState): string | undefined =>
+    state.tasksOfSlot(SITE, "app", 1).filter(counts).map(versionOf).at(-1);
+  site.statusOf = (task, state) => {
+    const fits = !changesFrontend || versionOf(task) === "new";
+    return backendOf(state) === "new" && (isBad || !fits) ? 500 : 200;
+  };
+  const index = site.write(`${SITE} new backend`, file(changesFrontend ? "new" : "old", "new"));
+  let crashAt = site.surveys + prng.pick([2, 4, 8, 32]);
+  let version: string | undefined;
+  const outcome = outcomeOf(site, index, (state) => {
+    const app = state.jobs.get(SITE)?.spec.services.find(({ name }) => name === "app");
+    version = app?.environment["VERSION"];
+    if (site.surveys < crashAt) return;
+    const victim = managerBut(world, null);
+    if (victim) world.crash(victim, "during the release of a backend", DOWN_MS);
+    crashAt = Infinity;
+  });
+  if (outcome === "not begun") return;
+  world.count(`${isBad ? "bad" : "good"} backend${changesFrontend ? " and its frontend" : ""}`);
+  if (outcome !== (isBad ? "update-rolled-back" : "succeeded") || (version === "old") !== isBad)
+    throw new Violation("releases must answer", `a ${version} backend stays after ${outcome}`);
 }
 
 function release(world: SimWorld, site: Site, kind: Kind, shape: Shape, prng: Prng): void {

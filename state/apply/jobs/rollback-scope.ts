@@ -1,5 +1,5 @@
 import { type Job, serviceVersion } from "../../jobs/job.ts";
-import { openRollout, type Rollout } from "../../jobs/rollout.ts";
+import { dependentBackends, openRollout, type Rollout } from "../../jobs/rollout.ts";
 import { isStep, reachedFrom, stepsOf } from "../../jobs/steps.ts";
 import { writesData } from "../../jobs/update-order.ts";
 import { imageKeyOf } from "../../services/image.ts";
@@ -49,8 +49,8 @@ export function rollbackScope(
     writesData(service) && (needed.has(service.name) || !isOwnCode(service));
   const follows = (service: ServiceSpec, leader: ServiceSpec): boolean =>
     [service, leader].every(hasDefaultAction) &&
-    sharesImage(service, leader) &&
-    !mayBeDatabase(service) &&
+    ((sharesImage(service, leader) && !mayBeDatabase(service)) ||
+      dependentBackends(job, leader.name).includes(service.name)) &&
     changedTogether(tables, job, [service.name, leader.name], version);
   const leaders = new Set([cause, ...services.filter(({ name }) => scope.has(name))]);
   // A set also visits the services that are added during the loop.

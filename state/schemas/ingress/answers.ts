@@ -24,6 +24,8 @@ export const releaseAnswersSchema = z.object({
   old: z.array(z.tuple([z.string(), status])),
   /** Whether the old version has answered since this release's last step, such as a migration. */
   afterStep: since(5, z.object({ step: z.string(), hasAnswered: z.boolean() }).optional()),
+  /** The services in whose old versions a route has failed since the update of this backend. */
+  needsUpdateOf: since(5, z.array(z.string()).optional()),
   /** For display: what a new task gives instead. */
   awaited: z
     .object({ slot: countSchema, route: z.string(), status, isOutage: z.boolean() })
