@@ -46,9 +46,12 @@ test.for([
   },
 );
 
-test("a node that never learns the level changes nothing, and says so", async () => {
+test.for([
+  ["PUT", "/v1/jobs/shop"],
+  ["POST", "/v1/jobs/shop/plan"],
+] as const)("a node that never learns the level refuses %s %s", async ([method, path]) => {
   server.backend.knowsFeatureLevel = false;
-  expect(await send("PUT", "/v1/jobs/shop", JOB, 100)).toEqual({
+  expect(await send(method, path, JOB, 100)).toEqual({
     status: 503,
     text: expect.stringContaining("nothing was changed"),
   });

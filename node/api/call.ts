@@ -210,7 +210,8 @@ function withHandler<D extends RouteDefinition>(
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale, token);
-      if (route.headers.includes("idempotency-key")) await awaitLevel(context.backend, cluster);
+      if (id === "planJob" || route.headers.includes("idempotency-key"))
+        await awaitLevel(context.backend, cluster);
       const parts = { route, params, query, body, bytes, ...headers };
       const { release: _release, ...ofLevel4 } = given;
       const stamp = context.backend.featureLevel >= 5 ? given : ofLevel4;
@@ -222,7 +223,7 @@ function withHandler<D extends RouteDefinition>(
 
 const LEVEL_POLL_MS = 20;
 
-/** The meaning of a write depends on the level, and a guess would give a job older defaults. */
+/** The meaning of a write or plan depends on the level: a guess would give older defaults. */
 async function awaitLevel(backend: Backend, cluster: Cluster): Promise<void> {
   if (await pollUntil(() => backend.knowsFeatureLevel, cluster.left(), LEVEL_POLL_MS)) return;
   const message = "This node has not reached a manager since it started, so nothing was changed";

@@ -18,7 +18,7 @@ import { NO_REQUESTS, type Tallies, type Tally, tallyText } from "../../state/jo
 import { hasData, patienceMs } from "../../state/jobs/first-start.ts";
 import { hasForerunner } from "../../state/ingress/heirs.ts";
 import { type Job, serviceVersion } from "../../state/jobs/job.ts";
-import { stepsIn } from "../../state/jobs/steps.ts";
+import { neededBy, stepsIn } from "../../state/jobs/steps.ts";
 import {
   counts,
   dependentBackends,
@@ -128,12 +128,18 @@ export function oldTasksOf(job: Job, slots: AnswerFacts["slots"]): readonly Task
   return current.filter((task) => counts(task) && isOutdated(job, task)).slice(-PROBED_TASKS);
 }
 
-function probeOf(
-  { job, answers, step }: AnswerFacts,
+/** An old task is probed anew after each step, and a new one after each backend that needs it. */
+export function releaseProbeId(
+  { job, update, step }: Pick<AnswerFacts, "job" | "update" | "step">,
   task: Task,
   route: string,
-): Probed | undefined {
-  return answers?.probes.get(probeId(task, route, isOutdated(job, task) ? step?.modifiedIndex : 0));
+): string {
+  if (isOutdated(job, task)) return probeId(task, route, step?.modifiedIndex);
+  return probeId(task, route, update === null ? 0 : newBackends(job, update).length);
+}
+
+function probeOf(facts: AnswerFacts, task: Task, route: string): Probed | undefined {
+  return facts.answers?.probes.get(releaseProbeId(facts, task, route));
 }
 
 /** The status with which one of the old tasks answers the route now. */
@@ -242,9 +248,23 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
 
 /** Whether a step or a backend of the same release explains why the old version fails. */
 export function isBrokenByRelease(job: Job, update: Rollout | null): boolean {
-  const isNewer = (backend: string): boolean =>
-    serviceVersion(job, backend) > (update?.from?.version ?? Infinity);
-  return isBrokenByStep(update) || dependentBackends(job, update?.service ?? "").some(isNewer);
+  if (update === null || isBrokenByStep(update)) return update !== null;
+  return newBackends(job, update).length > 0 && !awaitsBackend(job, update);
+}
+
+function newBackends(job: Job, { service, from }: Rollout): readonly string[] {
+  return dependentBackends(job, service).filter(
+    (backend) => serviceVersion(job, backend) > (from?.version ?? Infinity),
+  );
+}
+
+/** Whether a backend's update is to come, and does not wait for this one. It may mend the route. */
+function awaitsBackend({ spec, rollouts = [] }: Job, update: Rollout): boolean {
+  return spec.services.some((service) => {
+    const { state, answers } = rollouts.find((each) => each.service === service.name) ?? {};
+    if (service.routes !== undefined || state !== "running" || !answers?.old.length) return false;
+    return !neededBy(spec, service).has(update.service);
+  });
 }
 
 function isBrokenByStep(update: Rollout | null): boolean {

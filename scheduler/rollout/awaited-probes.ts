@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../state/cluster.ts";
-import { probedRoutes, probeId, releaseId } from "../../state/ingress/answers.ts";
+import { probedRoutes, releaseId } from "../../state/ingress/answers.ts";
 import { type Route, routeName } from "../../state/ingress/routes.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isOutdated } from "../../state/jobs/rollout.ts";
@@ -7,7 +7,13 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
-import { isBrokenByRelease, judgedParts, oldTasksOf, PROBED_TASKS } from "./answers.ts";
+import {
+  isBrokenByRelease,
+  judgedParts,
+  oldTasksOf,
+  PROBED_TASKS,
+  releaseProbeId,
+} from "./answers.ts";
 import { backendUpdate } from "./backends.ts";
 import { hasRecentData, routeChecks } from "./route-checks.ts";
 
@@ -69,7 +75,7 @@ function* ofRelease(
   const isDown = fresh.length > 0 && lacksDatabase(databasesOf(state, job, service));
   for (const route of probedRoutes(service)) {
     const idOf = (task: Task): string =>
-      probeId(task, routeName(route), isOutdated(job, task) ? step?.modifiedIndex : 0);
+      releaseProbeId({ job, update, step }, task, routeName(route));
     const fails = (task: Task): boolean => isUp(task) && doubts.failsProbe(idOf(task));
     const isExcused =
       isDown || (old.length > 0 && old.every(fails) && !isBrokenByRelease(job, update));

@@ -16,6 +16,9 @@ import { startOf } from "./trial.ts";
 
 /* Judges the update of a backend by what its frontends answer. */
 
+/** How long the first probes may hold an update. The manager may die before it has sent them. */
+const FIRST_PROBE_MS = 30_000;
+
 type Facts = Pick<AnswerFacts, "service" | "slots" | "answers" | "isDue">;
 
 function probesOf({ probes }: BackendUpdate, route: string): BackendUpdate["probes"] {
@@ -57,7 +60,7 @@ export function backendHistory(backend: BackendUpdate, facts: Facts): Rollout["a
 
 /** Whether an old task must not stop yet, because nobody would know what it has answered. */
 export function awaitsBackendBaseline({ update, step }: BackendUpdate, { isDue }: Facts): boolean {
-  if (update.answers === undefined) return !isDue(update.startedAtMs + BASELINE_MS);
+  if (update.answers === undefined) return !isDue(update.startedAtMs + FIRST_PROBE_MS);
   if (step === undefined || update.answers.afterStep?.step === step.service) return false;
   return !isDue((step.finishedAtMs ?? 0) + BASELINE_MS);
 }
@@ -85,6 +88,9 @@ export function backendStanding(
     failsSteadily(probed, task, facts.service, isOverdue);
   for (const [route, before] of update.answers?.old ?? []) {
     const results = resultsOf(backend, facts, route);
+    // The loss of the frontend's node must not let a bad release pass.
+    if (results.length === 0 && backend.routes.includes(route) && !isOverdue)
+      return { kind: "waits" };
     const { status, forMs } = results[0] ?? UNPROBED;
     const isOpen = results.some(isPending);
     if (status === null || !allFail(results) || (isOverdue && (isExcused || isOpen))) continue;

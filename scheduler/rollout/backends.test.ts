@@ -234,6 +234,74 @@ describe.for([
   });
 });
 
+test.for([0, 1, 2, 3, 4, 5, 6, 7, 8].flatMap((lateS) => [0, 10_000].map((ms) => [lateS, ms])))(
+  "a backend goes back beside a frontend that is %i s late and drains for %i ms",
+  async ([lateS = 0, drainMs = 0]) => {
+    const site = await running({ app: {} }, { replicas: 1 });
+    site.listen({ app: 0 });
+    await site.serve(1);
+    site.drainMs = drainMs;
+    site.web.image = "v2";
+    for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} web`, "pulling");
+    site.deploy({ app: "500" });
+    await site.serve(lateS);
+    site.troubles.clear();
+    expect(await site.untilQuiet()).toBeLessThan(100);
+    expect(site.imagesOf("app")).toEqual(["v1"]);
+  },
+);
+
+test.for([
+  ["a release of its own", {}],
+  ["the explicit default", { update: { failureAction: "rollback" } }],
+] as const)("a backend with %s goes back during the update of its frontend", async ([, app]) => {
+  const site = await running({ app }, { ...needs("app"), replicas: 3 });
+  site.web.image = "v2";
+  if (!("update" in app)) site.deploy();
+  await site.serve(2);
+  site.deploy({ app: "500" });
+  await site.untilQuiet();
+  expect(site.imagesOf("app")).toEqual(["v1"]);
+});
+
+test("a backend stays if its old version does not fit the migrated data", async () => {
+  const migrate = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
+  const terms = { condition: "completed", isRequired: true, restarts: false } as const;
+  const site = new Site({ app: { dependsOn: [{ ...terms, service: "migrate" }] }, migrate });
+  site.deploy({ migrate: "ends" });
+  await site.serve(40);
+  const isMigrated = () =>
+    site.state
+      .tasksOfSlot("j", "migrate", 1)
+      .some((task) => task.state === "complete" && task.spec.image === "ends-2");
+  const isWarm = ({ service, spec, startedAtMs }: Task) =>
+    service === "app" && spec.image === "v2" && site.now >= (startedAtMs ?? Infinity) + 10_000;
+  site.statusOf = ({ spec }) =>
+    Number(spec.image) || (!isMigrated() || site.live("j").some(isWarm) ? 200 : 503);
+  site.web.image = "500";
+  site.deploy({ app: "v2", migrate: "ends-2" });
+  await site.untilQuiet();
+  expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v1"], ["v2"]]);
+});
+
+test("a backend goes back although its only frontend is replaced meanwhile", async () => {
+  const site = await running({ app: {} }, { ...needs("app"), replicas: 1 });
+  site.deploy({ app: "500" });
+  await site.serve(12);
+  for (const task of site.live("j").filter(({ service }) => service === "web"))
+    site.report(task, "failed");
+  await site.untilQuiet();
+  expect(site.imagesOf("app")).toEqual(["v1"]);
+});
+
+test("a backend does not wait for a frontend that is scaled to 0", async () => {
+  const site = await running();
+  site.web.changes = { ...needs("app"), replicas: 0 };
+  site.deploy({ app: "v2" });
+  expect(await site.untilQuiet()).toBeLessThan(15);
+  expect(site.imagesOf("app")).toEqual(["v2"]);
+});
+
 test("a backend goes back with a frontend that does not start", async () => {
   const site = await running();
   site.web.image = "v2";
@@ -347,6 +415,24 @@ describe("an update is not blamed", () => {
     site.troubles.clear();
     await site.untilQuiet();
     expect([site.imagesOf("app"), site.imagesOf("api")]).toEqual([["v2"], ["v2"]]);
+  });
+
+  test.for([{}, needs("app")])("for a new frontend, while %j still pulls", async (api) => {
+    const site = await running({ app: {}, api });
+    site.listen({ app: 0, api: 0 });
+    await site.serve(1);
+    site.statusOf = () => (site.imagesOf("app").join() === site.imagesOf("api").join() ? 200 : 500);
+    site.web.image = "v3";
+    site.deploy({ app: "v2", api: "v2" });
+    for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} api`, "pulling");
+    await site.serve(60);
+    site.troubles.clear();
+    await site.untilQuiet();
+    expect(["web", "app", "api"].flatMap((name) => site.imagesOf(name))).toEqual([
+      "v3",
+      "v2",
+      "v2",
+    ]);
   });
 
   test("while the database is down", async () => {

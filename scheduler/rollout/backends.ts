@@ -9,13 +9,14 @@ import {
   openRollout,
   type Rollout,
 } from "../../state/jobs/rollout.ts";
-import { isStep, reachedFrom } from "../../state/jobs/steps.ts";
+import { isStep, neededBy } from "../../state/jobs/steps.ts";
 import { writesData } from "../../state/jobs/update-order.ts";
 import { haveSameImage } from "../../state/services/image.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isPassive } from "../../state/tasks/active.ts";
 import { isLive, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
+import { wantedSlots } from "../slots.ts";
 import { tasksOf } from "../start-order.ts";
 import { comparedUpdate, hasIngress, lastStepOf, PROBED_TASKS } from "./answers.ts";
 
@@ -36,6 +37,8 @@ export interface BackendUpdate {
   readonly update: Rollout;
   /** Sent before the update, after a step, and when no old task runs any longer. */
   readonly probes: readonly Probe[];
+  /** The routes that should be served. One without a probe has just no running frontend. */
+  readonly routes: readonly string[];
   /** The step after which the old version serves, and has yet to answer. */
   readonly step: Task | undefined;
   /** Whether another service is down or is being updated, which explains a failed probe. */
@@ -50,9 +53,9 @@ export function backendUpdate(
 ): BackendUpdate | null {
   const update = service.routes === undefined ? comparedUpdate(job, service) : null;
   if (update === null || update.failedSlots.length > 0 || state.featureLevel < 5) return null;
-  const frontends = job.spec.services.filter(
-    (each) => probedRoutes(each).length > 0 && mayReach(state, job, each, service),
-  );
+  const frontends = job.spec.services
+    .filter((each) => probedRoutes(each).length > 0 && mayReach(state, job, each, service))
+    .filter((each) => wantedSlots(state, job, each).size > 0 && !job.stopped.includes(each.name));
   if (frontends.length === 0 || mayBeDatabase(job, service) || !hasIngress(state)) return null;
   const isExcused = isDisturbed(state, job, service);
   const probing = (of: readonly ServiceSpec[], afterIndex: number, step?: Task): BackendUpdate => {
@@ -60,7 +63,8 @@ export function backendUpdate(
       const updatedLater = laterUpdates(state, job, each, service);
       return probesOf(tasksOf(state, job, each), each, afterIndex, updatedLater);
     });
-    return { update, probes, step, isExcused };
+    const routes = of.flatMap(probedRoutes).map(routeName);
+    return { update, probes, routes, step, isExcused };
   };
   if (update.answers === undefined) return probing(frontends, update.startedAtMs);
   const tasks = tasksOf(state, job, service);
@@ -121,7 +125,7 @@ function mayReach(state: ClusterState, job: Job, from: ServiceSpec, to: ServiceS
 }
 
 function dependsOn({ spec }: Job, from: ServiceSpec, to: ServiceSpec): boolean {
-  return reachedFrom(spec, from, (each) => each.dependsOn.map((on) => on.service)).has(to.name);
+  return neededBy(spec, from).has(to.name);
 }
 
 function hasOldTasks(state: ClusterState, job: Job, service: ServiceSpec): boolean {
@@ -139,7 +143,8 @@ function laterUpdates(
   backend: ServiceSpec,
 ): readonly string[] {
   return job.spec.services
-    .filter((each) => hasOldTasks(state, job, each))
+    .filter((each) => openRollout(job, each.name)?.kind === "update")
+    .filter((each) => tasksOf(state, job, each).some((it) => isLive(it) && isOutdated(job, it)))
     .filter(
       (each) =>
         each === frontend ||

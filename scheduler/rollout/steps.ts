@@ -376,6 +376,8 @@ class Replacements {
       this.#isNew(task)
     )
       return false;
+    if (this.#context.backend !== null && task.trial === "beside" && this.#awaitsBaseline())
+      return false;
     const { monitorMs } = this.#rules;
     const isRescue = kind === "rollback" && failure !== null;
     const isProven = this.#promotedAtMs !== null || isRescue;

@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
 import { MONITOR_MS, openRollout } from "../jobs/rollout.ts";
-import { isStep, reachedFrom } from "../jobs/steps.ts";
+import { isStep, neededBy } from "../jobs/steps.ts";
 import { isBatch } from "../services/slots.ts";
 import { hasLasted, isTerminal, type Task } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
@@ -85,7 +85,7 @@ function isMigrating(state: DataState, job: Job): boolean {
 function hasFailingClient(state: DataState, { services }: Dataset, now: Millis): boolean {
   return [...Map.groupBy(services, ({ job }) => job)].some(([job, uses]) =>
     job.spec.services.some((client) => {
-      const needs = reachedFrom(job.spec, client, (each) => each.dependsOn.map((on) => on.service));
+      const needs = neededBy(job.spec, client);
       if (!uses.some(({ service }) => needs.has(service.name))) return false;
       if (client.schedule !== undefined) return false;
       const slots = state.slotsOfJob(job.name).get(client.name)?.values() ?? [];

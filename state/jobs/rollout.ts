@@ -63,11 +63,17 @@ export function updatesAhead(job: Job, { dependsOn }: ServiceSpec): readonly Rol
     .filter(({ kind }) => kind === "update");
 }
 
-/** Names the backends since whose updates a route fails in the old version of this service. */
+/**
+ * Names the backends that go back with this service, because a route has failed in its old version
+ * since their updates. A backend stays if a step has broken its own old version.
+ */
 export function dependentBackends(job: Job, service: string): readonly string[] {
-  return (job.rollouts ?? [])
-    .filter(({ answers }) => answers?.needsUpdateOf?.includes(service) === true)
-    .map((rollout) => rollout.service);
+  return job.spec.services.flatMap((backend) => {
+    const { answers } = job.rollouts?.find((each) => each.service === backend.name) ?? {};
+    if (answers?.needsUpdateOf?.includes(service) !== true) return [];
+    const mayGoBack = rulesOf(backend, null).failureAction === "rollback";
+    return mayGoBack && answers.afterStep?.hasAnswered !== false ? backend.name : [];
+  });
 }
 
 export function isOutdated(job: Job, task: Task): boolean {

@@ -56,6 +56,11 @@ export function reachedFrom(
   return names;
 }
 
+/** Names the services that this one depends on, directly or through others. */
+export function neededBy(spec: JobSpec, service: ServiceSpec): ReadonlySet<string> {
+  return reachedFrom(spec, service, (each) => each.dependsOn.map((on) => on.service));
+}
+
 /** Whether one of the service's steps, or of their steps, has failed for good. */
 export function isBehindFailedStep(job: Job, service: ServiceSpec): boolean {
   if (job.failedSteps === undefined) return false;

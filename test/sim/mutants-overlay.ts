@@ -52,6 +52,14 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: "decision 0134",
+    name: "a bad backend stays when its frontend goes back",
+    focus: "site",
+    file: "state/apply/jobs/rollback-scope.ts",
+    find: "backends.includes(name) || ",
+    replace: "",
+  },
+  {
+    rule: "decision 0134",
     name: "a renamed service passes its trial whatever it answers",
     focus: "site",
     file: "scheduler/rollout/answers.ts",

@@ -1,6 +1,6 @@
 import { type Job, serviceVersion } from "../../jobs/job.ts";
 import { dependentBackends, openRollout, type Rollout } from "../../jobs/rollout.ts";
-import { isStep, reachedFrom, stepsOf } from "../../jobs/steps.ts";
+import { isStep, neededBy, stepsOf } from "../../jobs/steps.ts";
 import { writesData } from "../../jobs/update-order.ts";
 import { imageKeyOf } from "../../services/image.ts";
 import { hasSameTasks } from "../../services/service-change.ts";
@@ -39,7 +39,7 @@ export function rollbackScope(
     !predates(tables.cluster.featureLevel, "joint-rollback") && hasDefaultAction(cause);
   const images = new Map(isJoint ? services.map((each) => [each, imageIds(job, each)]) : []);
   // A database may have converted its files, and its helpers often run its image.
-  const needed = reachedFrom(job.spec, cause, (each) => each.dependsOn.map((on) => on.service));
+  const needed = neededBy(job.spec, cause);
   const sharesImage = (a: ServiceSpec, b: ServiceSpec): boolean =>
     images.get(a)?.some((id) => images.get(b)?.includes(id)) === true;
   const isOwnCode = (service: ServiceSpec): boolean =>
@@ -49,23 +49,26 @@ export function rollbackScope(
     writesData(service) && (needed.has(service.name) || !isOwnCode(service));
   const follows = (service: ServiceSpec, leader: ServiceSpec): boolean =>
     [service, leader].every(hasDefaultAction) &&
-    ((sharesImage(service, leader) && !mayBeDatabase(service)) ||
-      dependentBackends(job, leader.name).includes(service.name)) &&
+    sharesImage(service, leader) &&
+    !mayBeDatabase(service) &&
     changedTogether(tables, job, [service.name, leader.name], version);
   const leaders = new Set([cause, ...services.filter(({ name }) => scope.has(name))]);
   // A set also visits the services that are added during the loop.
-  for (const leader of leaders)
+  for (const leader of leaders) {
+    const backends = dependentBackends(job, leader.name);
     for (const service of services) {
       const { name, dependsOn } = service;
       if ((scope.get(name)?.version ?? Infinity) <= version) continue;
       const waits = scope.has(leader.name) && dependsOn.some((on) => on.service === leader.name);
+      const isTaken = backends.includes(name) || follows(service, leader);
       const earlier =
-        (follows(service, leader) ? earlierOf(tables, job, service, version) : null) ??
+        (isTaken ? earlierOf(tables, job, service, version) : null) ??
         (waits ? updatedFrom(job, name) : null);
       if (earlier === null) continue;
       scope.set(name, earlier);
       leaders.add(service);
     }
+  }
   return scope;
 }
 
