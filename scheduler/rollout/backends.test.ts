@@ -229,8 +229,10 @@ describe.for([
   });
 
   test("keeps a backend that the old frontend fits", async () => {
-    const own = (): Status => (task) => Number(task.spec.image) || 200;
-    expect(await released("500", "v2", own)).toEqual(["v1", "v2"]);
+    expect(await released("500", "v2", () => (task) => Number(task.spec.image) || 200)).toEqual([
+      "v1",
+      "v2",
+    ]);
   });
 });
 
@@ -306,9 +308,8 @@ test("a backend goes back with a frontend that does not start", async () => {
   const site = await running();
   site.web.image = "v2";
   site.deploy({ app: "500" });
-  const isNew = ({ service, spec }: Task) => service === "web" && spec.image === "v2";
   for (let second = 0; second < 60; second++) {
-    for (const task of site.live("j").filter(isNew)) site.report(task, "failed");
+    for (const task of site.live("j")) if (task.spec.image === "v2") site.report(task, "failed");
     await site.serve(1);
   }
   expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v1"], ["v1"]]);

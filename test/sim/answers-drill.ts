@@ -91,11 +91,10 @@ function releaseBackend(world: SimWorld, site: Site, shape: Shape, prng: Prng): 
     );
   site.statusOf = () => 200;
   if (outcomeOf(site, site.write(`${SITE} backend`, file("old", "old"))) !== "succeeded") return;
-  const backendOf = (state: ClusterState): string | undefined =>
-    state.tasksOfSlot(SITE, "app", 1).filter(counts).map(versionOf).at(-1);
   site.statusOf = (task, state) => {
     const fits = !changesFrontend || versionOf(task) === "new";
-    return backendOf(state) === "new" && (isBad || !fits) ? 500 : 200;
+    const serving = state.tasksOfSlot(SITE, "app", 1).findLast(counts);
+    return serving && versionOf(serving) === "new" && (isBad || !fits) ? 500 : 200;
   };
   const index = site.write(`${SITE} new backend`, file(changesFrontend ? "new" : "old", "new"));
   let crashAt = site.surveys + prng.pick([2, 4, 8, 32]);
