@@ -45,7 +45,9 @@ const build = (await outputOf("git", describe)).trim();
 say(`Build ${build}, on ${cpus().length} cores of ${cpus()[0]?.model ?? "an unknown processor"}`);
 for (const [name, script] of Object.entries(PARTS).filter(([each]) => chosen.includes(each))) {
   say(`\n== ${name}: npm run ${script}`);
+  const begunS = process.uptime();
   const { status } = spawnSync("npm", ["run", "-s", ...script.split(" ")], { stdio: "inherit" });
+  say(`\n${name} took ${Math.round(process.uptime() - begunS)} s.`);
   if (status === 0) continue;
   say(`\n${name} has failed, or has missed a goal.`);
   process.exitCode = 1;
