@@ -1,3 +1,4 @@
+import { ERRORS } from "../../lib/errors.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
@@ -110,8 +111,20 @@ export class SickDrill {
     const put = jobPut(JOB, "at-least-one", false);
     const services = put.spec.services.map((each) => Object.assign({}, each, { replicas }));
     const command: UserCommand = { ...put, spec: { ...put.spec, services } };
-    managerBut(this.#world, null)?.request({ kind: "write", key: JOB, command }, 5_000, () => {});
-    this.#watch(SLACK_MS, (state) => liveOf(state, JOB).filter(isUp).length === replicas);
+    const request = { kind: "write", key: JOB, command } as const;
+    let isDue = false;
+    // A manager with a small limit refuses a write while another is uncommitted.
+    const send = (): void => {
+      isDue = false;
+      managerBut(this.#world, null)?.request(request, 5_000, (answer) => {
+        isDue = answer.kind !== "ok" && ERRORS[answer.fault.code].retryable;
+      });
+    };
+    send();
+    this.#watch(SLACK_MS, (state) => {
+      if (isDue) send();
+      return liveOf(state, JOB).filter(isUp).length === replicas;
+    });
   }
 
   #sicken(sickness: Sickness): void {
