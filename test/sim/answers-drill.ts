@@ -87,7 +87,7 @@ function releaseBackend(world: SimWorld, site: Site, shape: Shape, prng: Prng): 
   const file = (frontend: string, VERSION: string): UserCommand =>
     put(
       { ...web(frontend, shape), dependsOn: [needs] },
-      helper("app", { environment: { VERSION } }),
+      helper("app", { image: "app", environment: { VERSION } }),
     );
   site.statusOf = () => 200;
   if (outcomeOf(site, site.write(`${SITE} backend`, file("old", "old"))) !== "succeeded") return;
