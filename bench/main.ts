@@ -31,7 +31,7 @@ const PARTS: Readonly<Record<string, string>> = {
   "ingress-3": "bench:ingress -- requests --rounds 3 --seconds 2 --haproxy-3",
   "sick-tasks": "bench:ingress -- sick",
   idle: "bench:idle",
-  nodes: "bench:scale -- --processes 60",
+  nodes: "bench:scale -- --processes 30",
   logs: "bench:logs -- --megabytes 100 --rounds 3",
 };
 
