@@ -248,7 +248,8 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
 
 /** Whether a step or a backend of the same release explains why the old version fails. */
 export function isBrokenByRelease(job: Job, update: Rollout | null): boolean {
-  if (update === null || isBrokenByStep(update)) return update !== null;
+  if (update === null) return false;
+  if (isBrokenByStep(update)) return true;
   return newBackends(job, update).length > 0 && !awaitsBackend(job, update);
 }
 
