@@ -37,7 +37,7 @@ export interface BackendUpdate {
   readonly update: Rollout;
   /** Sent before the update, after a step, and when no old task runs any longer. */
   readonly probes: readonly Probe[];
-  /** The routes that should be served. One without a probe has just no running frontend. */
+  /** The routes that should be served. Those whose frontend is down have no probe. */
   readonly routes: readonly string[];
   /** The step after which the old version serves, and has yet to answer. */
   readonly step: Task | undefined;
