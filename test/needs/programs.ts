@@ -28,6 +28,8 @@ const USUAL = {
   promtool: "prometheus",
   mypy: "mypy",
   pyflakes3: "pyflakes3",
+  jq: "jq",
+  python3: "python3",
 } as const;
 
 /** They install these too, unless they may not make the namespaces in which they run. */
@@ -48,24 +50,25 @@ const FOR_NAMESPACES = {
   mmdebstrap: "mmdebstrap",
   "apt-ftparchive": "apt-utils",
   "mkfs.xfs": "xfsprogs",
-} as const;
-
-/** The first drill or benchmark that needs one of these installs it. */
-const RARE = {
   "mkfs.ext4": "e2fsprogs",
   "mkfs.btrfs": "btrfs-progs",
-  faketime: "faketime",
   socat: "socat",
   "qemu-storage-daemon": "qemu-system-common",
   "qemu-img": "qemu-utils",
   nbdkit: "nbdkit",
   nbdfuse: "libnbd-bin",
+  "docker-registry": "docker-registry",
+} as const;
+
+/**
+ * The first drill or benchmark that needs one of these installs it. No system test may need one,
+ * because apt on a busy machine takes longer than a test may.
+ */
+export const RARE = {
+  faketime: "faketime",
   lego: "lego",
   knotd: "knot",
   tcpdump: "tcpdump",
-  jq: "jq",
-  python3: "python3",
-  "docker-registry": "docker-registry",
   "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
   nginx: "nginx-light",
   "redis-server": "redis-server",
@@ -112,7 +115,7 @@ export function install(packages: readonly string[]): void {
   process.stderr.write(`Installing Debian packages for the tests: ${names.join(" ")}\n`);
   // A new machine may have no package lists, or outdated ones.
   const apt = 'apt-get update; apt-get install -y --no-install-recommends "$@"';
-  const script = ["prometheus", "knot"]
+  const script = ["prometheus", "knot", "docker-registry"]
     .filter((name) => names.includes(name))
     .reduce((inner, name) => withoutService(name, inner), apt);
   // Several test files may do this at the same time.

@@ -33,12 +33,17 @@ function testImportsOf(file: string): readonly string[] {
   return found;
 }
 
+/** A test file, and all test code that it imports, directly or not. */
+export function withTestImports(file: string): ReadonlySet<string> {
+  const files = new Set([file]);
+  for (const each of files) for (const imported of testImportsOf(each)) files.add(imported);
+  return files;
+}
+
 function readDrill(file: string): Drill {
   const source = sourceOf(file);
   const covers = source.match(/(?<=^\/\/ Covers: ).+/gm)?.flatMap((line) => line.split(" ")) ?? [];
-  const files = new Set([file]);
-  for (const each of files) for (const imported of testImportsOf(each)) files.add(imported);
-  return { name: basename(file, ".test.ts"), covers, files, source };
+  return { name: basename(file, ".test.ts"), covers, files: withTestImports(file), source };
 }
 
 /** Every test file in the folder is a drill, so a new one runs without being listed. */
