@@ -26,7 +26,8 @@ export interface DevNodePlan {
   readonly driver: "docker" | "process" | null;
 }
 
-const READY_MS = 30_000;
+/** A start from source can take over 30 s on a busy machine. A node's exit ends the wait. */
+const READY_MS = 120_000;
 const LOOK_EVERY_MS = 50;
 /** How long a node may take to end. It ends its tasks first, and each task may take 10 s. */
 const END_MS = 15_000;
