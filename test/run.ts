@@ -13,19 +13,16 @@ import { Journal } from "./suites/journal.ts";
 import { readOptions } from "./suites/options.ts";
 import { Schedule } from "./suites/schedule.ts";
 import type { Phase, Step } from "./suites/step.ts";
-import { SUITES } from "./suites/suites.ts";
+import { deadlinesOf, SUITES } from "./suites/suites.ts";
 
 /* Runs the suite of suites/suites.ts that its argument names. If a step fails, the others go on. */
 
 /** Without a base, the change is a day of commits. Its newest part is most likely unchecked. */
 const CHANGE_HOURS = [0.25, 4, 24];
-/** After so much overtime all steps fail, so that CI's own limit does not cut off the summary. */
-const OVERTIME_S = 25 * 60;
 
 const [name, options] = readOptions();
 const suite = SUITES[name];
-const limitS = 60 * (options.minutes ?? suite.minutes ?? Infinity);
-const timeoutS = Math.max(limitS, 60 * (suite.minutes ?? Infinity)) + OVERTIME_S;
+const deadlines = deadlinesOf(suite, options.minutes);
 const journal = new Journal(CHECKOUT, CACHE);
 const running = new Set<Execution>();
 const results = new Map<Step, Result>();
@@ -48,6 +45,7 @@ function failedSteps(): readonly string[] {
 }
 
 function watchRunning(): void {
+  const { timeoutS } = deadlines;
   display.showRunning(running);
   for (const each of running) {
     const { after = "" } = each.step;
@@ -57,9 +55,9 @@ function watchRunning(): void {
 }
 
 async function runPhase(phase: Phase): Promise<void> {
-  const schedule = new Schedule(phase);
+  const schedule = new Schedule(phase, deadlines);
   for (;;) {
-    for (const step of schedule.start(limitS - process.uptime())) {
+    for (const step of schedule.start(process.uptime())) {
       if (!process.stdout.isTTY) display.say(`${display.titleOf(step)}: started`);
       running.add(new Execution(step));
     }
@@ -126,6 +124,6 @@ if (options.recordCosts) {
   recordCosts(SUITES.all.phases(readChange).flat(), (step) => journal.passed(step)?.cost);
 } else {
   const phases = suite.resumes ? resume(suite.phases(readChange)) : suite.phases(readChange);
-  if (options.list) display.sayForecast(phases, limitS);
+  if (options.list) display.sayForecast(phases, deadlines);
   else await runSuite(phases);
 }
