@@ -6,7 +6,7 @@ import { say } from "./runtime/machine.ts";
 
 /**
  * Measures the figures of docs/performance.md on this build, one benchmark after the other. Needs
- * root and a quiet machine, and takes two to three hours. Fails if a part fails or misses a goal.
+ * root and a quiet machine, and takes about three hours. Fails if a part fails or misses a goal.
  *
  *     npm run bench -- [PART…]
  *
