@@ -13,16 +13,19 @@ import { Journal } from "./suites/journal.ts";
 import { readOptions } from "./suites/options.ts";
 import { Schedule } from "./suites/schedule.ts";
 import type { Phase, Step } from "./suites/step.ts";
-import { deadlinesOf, SUITES } from "./suites/suites.ts";
+import { SUITES } from "./suites/suites.ts";
 
 /* Runs the suite of suites/suites.ts that its argument names. If a step fails, the others go on. */
 
 /** Without a base, the change is a day of commits. Its newest part is most likely unchecked. */
 const CHANGE_HOURS = [0.25, 4, 24];
+/** After so much overtime all steps fail, so that CI's own limit does not cut off the summary. */
+const OVERTIME_S = 25 * 60;
 
 const [name, options] = readOptions();
 const suite = SUITES[name];
-const deadlines = deadlinesOf(suite, options.minutes);
+const limitS = 60 * (options.minutes ?? suite.minutes ?? Infinity);
+const timeoutS = Math.max(limitS, 60 * (suite.minutes ?? Infinity)) + OVERTIME_S;
 const journal = new Journal(CHECKOUT, CACHE);
 const running = new Set<Execution>();
 const results = new Map<Step, Result>();
@@ -45,7 +48,6 @@ function failedSteps(): readonly string[] {
 }
 
 function watchRunning(): void {
-  const { timeoutS } = deadlines;
   display.showRunning(running);
   for (const each of running) {
     const { after = "" } = each.step;
@@ -55,9 +57,9 @@ function watchRunning(): void {
 }
 
 async function runPhase(phase: Phase): Promise<void> {
-  const schedule = new Schedule(phase, deadlines);
+  const schedule = new Schedule(phase);
   for (;;) {
-    for (const step of schedule.start(process.uptime())) {
+    for (const step of schedule.start(limitS - process.uptime())) {
       if (!process.stdout.isTTY) display.say(`${display.titleOf(step)}: started`);
       running.add(new Execution(step));
     }
@@ -124,6 +126,6 @@ if (options.recordCosts) {
   recordCosts(SUITES.all.phases(readChange).flat(), (step) => journal.passed(step)?.cost);
 } else {
   const phases = suite.resumes ? resume(suite.phases(readChange)) : suite.phases(readChange);
-  if (options.list) display.sayForecast(phases, deadlines);
+  if (options.list) display.sayForecast(phases, limitS);
   else await runSuite(phases);
 }

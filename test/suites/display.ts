@@ -1,7 +1,7 @@
 import { countsOf, describeFailure, describeLeftOut, sumOf } from "../needs/tally.ts";
 import { COST_HEADER, costRow, expectedCost } from "./costs.ts";
 import type { Execution, Result } from "./execution.ts";
-import { type Deadlines, forecast } from "./schedule.ts";
+import { forecast } from "./schedule.ts";
 import type { Phase, Step } from "./step.ts";
 
 /* What the runner prints. */
@@ -34,8 +34,8 @@ export function saySteps(heading: string, steps: readonly Step[]): void {
   if (steps.length > 0) say([`\n${heading}:`, ...steps.map(titleOf)].join("\n  "));
 }
 
-export function sayForecast(phases: readonly Phase[], deadlines: Deadlines): void {
-  const [steps, spans] = [phases.flat(), forecast(phases, deadlines)];
+export function sayForecast(phases: readonly Phase[], limitS: number): void {
+  const [steps, spans] = [phases.flat(), forecast(phases, limitS)];
   const planned = steps.filter((step) => spans.has(step));
   if (planned.length > 0) say(COST_HEADER);
   for (const step of planned) say(costRow(titleOf(step), expectedCost(step)));

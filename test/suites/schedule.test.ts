@@ -14,9 +14,9 @@ function play(
   order: Iterator<number>,
   check: (running: readonly Step[], ended: readonly Step[]) => void,
 ) {
-  const schedule = new Schedule(phase, { limitS: Infinity, timeoutS: Infinity });
+  const schedule = new Schedule(phase);
   const [running, ended]: [Step[], Step[]] = [[], []];
-  while (running.push(...schedule.start(0)) > 0) {
+  while (running.push(...schedule.start(Infinity)) > 0) {
     check(running, ended);
     for (const step of running.splice(order.next().value % running.length, 1)) {
       schedule.end(step);
@@ -61,8 +61,7 @@ test("a step starts at the latest when all more urgent ones have ended", async (
 
 test("no optional step is planned to end after the limit", async () => {
   const property = fc.property(phases, fc.nat(6_000), (phase, limitS) => {
-    const spans = forecast([phase], { limitS, timeoutS: Infinity });
-    const late = [...spans].filter(([, { endS }]) => endS > limitS);
+    const late = [...forecast([phase], limitS)].filter(([, { endS }]) => endS > limitS);
     expect(late.filter(([step]) => step.isOptional)).toEqual([]);
   });
   await fc.assert(property, { numRuns: 8 });

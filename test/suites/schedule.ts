@@ -7,16 +7,6 @@ import type { Phase, Step } from "./step.ts";
 export const MAX_CORES = 1.9;
 const MAX_STEPS = 4;
 const MAX_LABS = 2;
-/** A slow machine takes so many times as long as a step's record. */
-export const MAX_SLOWDOWN = 2;
-
-/** In seconds since the start of the suite. */
-export interface Deadlines {
-  /** Optional steps must be expected to end by then. */
-  readonly limitS: number;
-  /** Steps that still run then fail. */
-  readonly timeoutS: number;
-}
 
 function coresOf(step: Step): number {
   const { workS, totalS } = expectedCost(step);
@@ -33,12 +23,6 @@ function fitTogether(steps: readonly Step[]): boolean {
   return urgent.length <= 1 || (urgent.length <= MAX_STEPS && cores <= MAX_CORES);
 }
 
-function hasTime(step: Step, nowS: number, { limitS, timeoutS }: Deadlines): boolean {
-  const { totalS } = expectedCost(step);
-  if (step.isNeeded) return nowS + MAX_SLOWDOWN * totalS <= timeoutS;
-  return !step.isOptional || nowS + totalS <= limitS;
-}
-
 /** An optional step overtakes required ones only if they could still run after it, one by one. */
 function leavesTime(step: Step, blocked: readonly Step[], leftS: number): boolean {
   const steps = [step, ...blocked.filter(({ isOptional }) => !isOptional)];
@@ -48,23 +32,20 @@ function leavesTime(step: Step, blocked: readonly Step[], leftS: number): boolea
 /** The progress of one phase. The phase is over when no step runs and `start` returns none. */
 export class Schedule {
   readonly #phase: Phase;
-  readonly #deadlines: Deadlines;
   readonly #waiting: Set<Step>;
   readonly #running = new Set<Step>();
 
-  constructor(phase: Phase, deadlines: Deadlines) {
+  constructor(phase: Phase) {
     this.#phase = phase;
-    this.#deadlines = deadlines;
     this.#waiting = new Set(phase);
   }
 
-  /** Returns the steps to start now. Drops the steps for which it is too late. */
-  start(nowS: number): readonly Step[] {
-    const leftS = this.#deadlines.limitS - nowS;
+  /** Returns the steps to start now. Drops optional steps that would take longer than `leftS`. */
+  start(leftS: number): readonly Step[] {
     const started: Step[] = [];
     const blocked: Step[] = [];
     for (const step of this.#waiting) {
-      if (!hasTime(step, nowS, this.#deadlines)) this.#waiting.delete(step);
+      if (step.isOptional && expectedCost(step).totalS > leftS) this.#waiting.delete(step);
       else if (leavesTime(step, blocked, leftS) && this.#mayStart(step, blocked)) {
         this.#waiting.delete(step);
         this.#running.add(step);
@@ -97,23 +78,16 @@ export interface Span {
   readonly endS: number;
 }
 
-/**
- * When each step would run, if it took `slowdown` times its recorded time. Lacks the steps that are
- * left out.
- */
-export function forecast(
-  phases: readonly Phase[],
-  deadlines: Deadlines,
-  slowdown = 1,
-): ReadonlyMap<Step, Span> {
+/** When each step would run, if it took its recorded time. Lacks the steps that are left out. */
+export function forecast(phases: readonly Phase[], limitS: number): ReadonlyMap<Step, Span> {
   const spans = new Map<Step, Span>();
   let nowS = 0;
   for (const phase of phases) {
-    const schedule = new Schedule(phase, deadlines);
+    const schedule = new Schedule(phase);
     const running: { step: Step; endS: number }[] = [];
     for (;;) {
-      for (const step of schedule.start(nowS)) {
-        const endS = nowS + slowdown * expectedCost(step).totalS;
+      for (const step of schedule.start(limitS - nowS)) {
+        const endS = nowS + expectedCost(step).totalS;
         spans.set(step, { startS: nowS, endS });
         running.push({ step, endS });
       }

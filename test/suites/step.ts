@@ -13,8 +13,6 @@ export interface Step {
   readonly after?: string;
   /** Set if the step is left out when the suite has no time for it. */
   readonly isOptional?: true;
-  /** Set if the step runs even then, unless the suite's timeout might cut it off. */
-  readonly isNeeded?: true;
   /** Why the suite has chosen the step. */
   readonly reason?: string;
 }

@@ -3,12 +3,11 @@ import { expect, test } from "vitest";
 import { SOURCES } from "../fixtures/sources.ts";
 import { lastRelease } from "../releases/recorded.ts";
 import { allDrills, isTouched } from "./drills.ts";
-import { forecast, MAX_SLOWDOWN } from "./schedule.ts";
-import { deadlinesOf, type SuiteName, SUITES } from "./suites.ts";
+import { forecast } from "./schedule.ts";
+import { type SuiteName, SUITES } from "./suites.ts";
 
 const DRILLS = allDrills();
-const DEADLINES = deadlinesOf(SUITES.ci);
-const LIMIT_S = DEADLINES.limitS;
+const LIMIT_S = 60 * (SUITES.ci.minutes ?? 0);
 const seeds = fc.nat(1e9);
 
 function stepsOf(suite: SuiteName, files: readonly string[] = []) {
@@ -26,10 +25,7 @@ function runInCi(
   olderFiles: (readonly string[])[] = [],
 ) {
   const phases = SUITES.ci.phases(() => ({ files, olderFiles, seed }));
-  return Array.from(
-    forecast(phases, deadlinesOf(SUITES.ci, limitS / 60)).keys(),
-    ({ name }) => name,
-  );
+  return Array.from(forecast(phases, limitS).keys(), ({ name }) => name);
 }
 
 test("test:all runs every drill, and all that the other suites run, once", () => {
@@ -94,7 +90,7 @@ test("CI fills its time with drills, which differ by the seed", () => {
   for (const files of [[], SOURCES]) {
     const spans = forecast(
       SUITES.ci.phases(() => ({ files, seed: 1 })),
-      DEADLINES,
+      LIMIT_S,
     );
     const endS = Math.max(...spans.values().map((span) => span.endS));
     expect(endS).toBeGreaterThan(0.9 * LIMIT_S);
@@ -102,23 +98,6 @@ test("CI fills its time with drills, which differ by the seed", () => {
   }
   expect(runInCi([], 1)).toEqual(runInCi([], 1));
   expect(runInCi([], 1)).not.toEqual(runInCi([], 2));
-});
-
-test("on a slow machine, further drills delay no required step, and end before the timeout", async () => {
-  const slowdowns = fc.double({ min: 1, max: MAX_SLOWDOWN, noNaN: true });
-  const property = fc.property(seeds, slowdowns, (seed, slowdown) => {
-    const phases = SUITES.ci.phases(() => ({ files: SOURCES, seed }));
-    const { required = [], further = [] } = Object.groupBy(
-      forecast(phases, DEADLINES, slowdown),
-      ([step]) => (step.isNeeded || step.isOptional ? "further" : "required"),
-    );
-    expect(required.filter(([{ name }]) => name.startsWith("drill "))).toHaveLength(4);
-    for (const [, { startS, endS }] of further) {
-      expect(startS).toBeGreaterThanOrEqual(Math.max(...required.map(([, span]) => span.endS)));
-      expect(endS).toBeLessThanOrEqual(DEADLINES.timeoutS);
-    }
-  });
-  await fc.assert(property, { numRuns: 5 });
 });
 
 test("test:changed runs the touched drills and no others", () => {

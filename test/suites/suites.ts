@@ -3,7 +3,6 @@ import { lastRelease } from "../releases/recorded.ts";
 import { type Change, type Choice, rankDrills } from "./choice.ts";
 import { expectedCost } from "./costs.ts";
 import { allDrills, type Drill } from "./drills.ts";
-import type { Deadlines } from "./schedule.ts";
 import { type Phase, script, type Step, vitest } from "./step.ts";
 
 /* Says which checks and tests each command runs. ../run.ts runs them. */
@@ -16,16 +15,6 @@ export interface Suite {
   readonly resumes?: true;
   /** The time within which optional steps must be expected to end. */
   readonly minutes?: number;
-}
-
-/** After so much overtime all steps fail, so that CI's own limit does not cut off the summary. */
-const OVERTIME_S = 25 * 60;
-
-/** `minutes` replaces the suite's own time, but never shortens its timeout. */
-export function deadlinesOf(suite: Suite, minutes?: number): Deadlines {
-  const usualS = 60 * (suite.minutes ?? Infinity);
-  const limitS = minutes === undefined ? usualS : 60 * minutes;
-  return { limitS, timeoutS: Math.max(limitS, usualS) + OVERTIME_S };
 }
 
 function background(step: Step): Step {
@@ -77,7 +66,7 @@ function drillStep({ name, files, source }: Drill): Step {
   };
 }
 
-/** The most needed drills may use the overtime, as far as they take this long together. */
+/** The most needed drills run even on a slow machine, as far as they take this long together. */
 const NEEDED_DRILLS_S = 2_400;
 
 function chosenSteps(choices: readonly Choice[]): Phase {
@@ -85,12 +74,8 @@ function chosenSteps(choices: readonly Choice[]): Phase {
   return choices.map(({ drill, file }, rank) => {
     const step = { ...drillStep(drill), reason: file === null ? "untouched" : `covers ${file}` };
     spentS += expectedCost(step).totalS * (step.load === "exclusive" ? 2 : 1);
-    if (file !== null && rank === 0) return step;
-    const isNeeded = file !== null && spentS <= NEEDED_DRILLS_S;
-    return Object.assign(
-      step,
-      isNeeded ? ({ isNeeded } as const) : ({ isOptional: true } as const),
-    );
+    const isNeeded = file !== null && (rank === 0 || spentS <= NEEDED_DRILLS_S);
+    return isNeeded ? step : Object.assign(step, { isOptional: true } as const);
   });
 }
 
@@ -109,12 +94,10 @@ function ciPhases(change: Change): readonly Phase[] {
   const names = new Set(["shop", "shop-upgrade", `release-${lastRelease()}`]);
   const certain = drills.filter(({ name }) => names.has(name));
   const chosen = chosenSteps(rankDrills(drills, certain, change));
-  const first = chosen.filter(({ isNeeded, isOptional }) => !isNeeded && !isOptional);
-  const { alone = [], shared = [] } = byLoad([...certain.map(drillStep), ...first]);
-  // On a slow machine, the steps that always run need both cores for most of the time. Further
-  // drills beside them would push them past the timeout, so these drills come afterwards.
-  const further = chosen.slice(first.length);
-  return [[OPEN_SHOP, ...LINT], alone, longestFirst([...SYSTEM, ...shared]), further];
+  const { alone = [], shared = [] } = byLoad(certain.map(drillStep));
+  const required = [...SYSTEM, ...shared, ...chosen.filter(({ isOptional }) => !isOptional)];
+  const optional = chosen.filter(({ isOptional }) => isOptional);
+  return [[OPEN_SHOP, ...LINT], alone, [...longestFirst(required), ...optional]];
 }
 
 function changedPhases(change: Change): readonly Phase[] {
