@@ -27,9 +27,11 @@ import {
   type Rollout,
   type RolloutFailure,
 } from "../../state/jobs/rollout.ts";
+import { writesData } from "../../state/jobs/update-order.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
-import type { Task } from "../../state/tasks/task.ts";
+import { isLive, type Task } from "../../state/tasks/task.ts";
+import { tasksOf } from "../start-order.ts";
 import { verdictOn } from "./canary-verdict.ts";
 import { startOf } from "./trial.ts";
 
@@ -56,6 +58,8 @@ export interface AnswerFacts {
   readonly update: Rollout | null;
   readonly step: Task | undefined;
   readonly isHeir: boolean;
+  /** Whether a step or a backend of the same release explains why the old version fails. */
+  readonly isBrokenByRelease: boolean;
   readonly slots: readonly (readonly Task[])[];
   /** Null until this manager has asked. */
   readonly answers: Answers | null;
@@ -90,12 +94,13 @@ export function judgedParts(
   state: ClusterState,
   job: Job,
   service: ServiceSpec,
-): Pick<AnswerFacts, "update" | "step" | "isHeir"> {
+): Pick<AnswerFacts, "update" | "step" | "isHeir" | "isBrokenByRelease"> {
   const update = judgedUpdate(state, job, service);
   return {
     update,
     step: lastStepOf(state, job, update),
     isHeir: isJudgedHeir(state, job, service),
+    isBrokenByRelease: update !== null && isBrokenByRelease(state, job, update),
   };
 }
 
@@ -212,7 +217,7 @@ export function awaitsBaseline(facts: AnswerFacts): boolean {
 
 /** Judges a new task that is up. `current`: the current task of its slot. */
 export function standingOf(facts: AnswerFacts, task: Task, current: Task): Standing {
-  const { update, service, answers } = facts;
+  const { update, answers } = facts;
   // The replacement of a task that fails its probes must pass them.
   const isHealing = isSickMove(current) && (answers?.sick.get(current.id)?.status ?? null) !== null;
   if (update === null && !facts.isHeir && (!isHealing || task === current)) return PASSES;
@@ -220,6 +225,7 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
   const hasOld = oldTasksOf(facts.job, facts.slots).length > 0;
   // Without an old task, nothing tells a later outage from a fault of a task that has passed.
   if (task.trial === undefined && !hasOld) return PASSES;
+  const service = withBackendsPatience(facts);
   const isOverdue = facts.isDue(startOf(task) + patienceMs(service));
   for (const route of probedRoutes(service).map(routeName)) {
     const probed = probeOf(facts, task, route) ?? UNPROBED;
@@ -231,7 +237,7 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
     }
     const isOutage =
       facts.lacksDatabase() ||
-      (hasOld && oldStatus(facts, route) === undefined && !isBrokenByRelease(facts.job, update));
+      (hasOld && oldStatus(facts, route) === undefined && !facts.isBrokenByRelease);
     const isExcused = update !== null && (known === undefined || isOutage);
     if (isOverdue && (isExcused || answers === null)) continue;
     if (isExcused || !failsSteadily(probed, task, service, isOverdue))
@@ -246,11 +252,19 @@ export function standingOf(facts: AnswerFacts, task: Task, current: Task): Stand
   return PASSES;
 }
 
-/** Whether a step or a backend of the same release explains why the old version fails. */
-export function isBrokenByRelease(job: Job, update: Rollout | null): boolean {
-  if (update === null) return false;
-  if (isBrokenByStep(update)) return true;
-  return newBackends(job, update).length > 0 && !awaitsBackend(job, update);
+function isBrokenByRelease(state: ClusterState, job: Job, update: Rollout): boolean {
+  if (update.answers?.afterStep?.hasAnswered === false) return true;
+  return newBackends(job, update).length > 0 && !awaitsBackend(state, job, update);
+}
+
+/** A frontend that judges a backend gives it as long to start as the backend's own update would. */
+function withBackendsPatience({ job, update, service }: AnswerFacts): ServiceSpec {
+  const names = update === null ? [] : newBackends(job, update);
+  const slow = job.spec.services
+    .filter(({ name }) => names.includes(name))
+    .filter((backend) => writesData(backend) || backend.progressDeadlineMs !== undefined);
+  if (slow.length === 0) return service;
+  return { ...service, progressDeadlineMs: Math.max(...[service, ...slow].map(patienceMs)) };
 }
 
 function newBackends(job: Job, { service, from }: Rollout): readonly string[] {
@@ -259,17 +273,17 @@ function newBackends(job: Job, { service, from }: Rollout): readonly string[] {
   );
 }
 
-/** Whether a backend's update is to come, and does not wait for this one. It may mend the route. */
-function awaitsBackend({ spec, rollouts = [] }: Job, update: Rollout): boolean {
+/** Whether a backend tries a task that does not wait for this update. It may mend the route. */
+function awaitsBackend(cluster: ClusterState, job: Job, update: Rollout): boolean {
+  const { spec, rollouts = [] } = job;
   return spec.services.some((service) => {
     const { state, answers } = rollouts.find((each) => each.service === service.name) ?? {};
     if (service.routes !== undefined || state !== "running" || !answers?.old.length) return false;
-    return !neededBy(spec, service).has(update.service);
+    const isTried = tasksOf(cluster, job, service).some(
+      (it) => isLive(it) && it.trial !== undefined,
+    );
+    return isTried && !neededBy(spec, service).has(update.service);
   });
-}
-
-function isBrokenByStep(update: Rollout | null): boolean {
-  return update?.answers?.afterStep?.hasAnswered === false;
 }
 
 /** Whether a failed probe has lasted too long. `isOverdue`: the progress deadline is over. */

@@ -7,13 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
 import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
-import {
-  isBrokenByRelease,
-  judgedParts,
-  oldTasksOf,
-  PROBED_TASKS,
-  releaseProbeId,
-} from "./answers.ts";
+import { judgedParts, oldTasksOf, PROBED_TASKS, releaseProbeId } from "./answers.ts";
 import { backendUpdate } from "./backends.ts";
 import { hasRecentData, routeChecks } from "./route-checks.ts";
 
@@ -64,7 +58,7 @@ function* ofRelease(
   doubts: Doubts,
 ): Iterable<AwaitedProbe> {
   const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
-  const { update, step, isHeir } = judgedParts(state, job, service);
+  const { update, step, isHeir, isBrokenByRelease } = judgedParts(state, job, service);
   const fresh = slots
     .filter((tasks) => update !== null || isHeir || isSickMove(tasks.at(-1)))
     .flat()
@@ -77,8 +71,7 @@ function* ofRelease(
     const idOf = (task: Task): string =>
       releaseProbeId({ job, update, step }, task, routeName(route));
     const fails = (task: Task): boolean => isUp(task) && doubts.failsProbe(idOf(task));
-    const isExcused =
-      isDown || (old.length > 0 && old.every(fails) && !isBrokenByRelease(job, update));
+    const isExcused = isDown || (old.length > 0 && old.every(fails) && !isBrokenByRelease);
     for (const [at, task] of fresh.entries())
       yield { id: idOf(task), task, route, isRepeated: isDoubted && at < PROBED_TASKS, isExcused };
     for (const task of old) yield { id: idOf(task), task, route, isRepeated: fresh.some(fails) };

@@ -67,7 +67,7 @@ export function awaitsBackendBaseline({ update, step }: BackendUpdate, { isDue }
 
 /**
  * Judges an update that has replaced all its tasks. `task` is one of the new ones. A route that
- * fails in an old frontend is left to that frontend's update, whose failure then undoes both.
+ * an old frontend does not serve is left to that frontend's update, whose failure then undoes both.
  */
 export function backendStanding(
   backend: BackendUpdate,
@@ -88,14 +88,17 @@ export function backendStanding(
     failsSteadily(probed, task, facts.service, isOverdue);
   for (const [route, before] of update.answers?.old ?? []) {
     const results = resultsOf(backend, facts, route);
+    const served = backend.routes.filter(({ name }) => name === route);
+    const later = served.flatMap(({ updatedLater }) => updatedLater);
     // The loss of the frontend's node must not let a bad release pass.
-    if (results.length === 0 && backend.routes.includes(route) && !isOverdue)
-      return { kind: "waits" };
+    if (results.length === 0 && served.length > 0) {
+      if (later.length === 0 && !isOverdue) return { kind: "waits" };
+      for (const name of later) needed.add(name);
+    }
     const { status, forMs } = results[0] ?? UNPROBED;
     const isOpen = results.some(isPending);
     if (status === null || !allFail(results) || (isOverdue && (isExcused || isOpen))) continue;
     if (isOpen) return { kind: "waits" };
-    const later = probesOf(backend, route).flatMap(({ updatedLater }) => updatedLater);
     if (later.length > 0 && (status === 500 || !mayBeStarting)) {
       for (const name of later) needed.add(name);
       continue;

@@ -323,6 +323,80 @@ test("a backend goes back with the service between it and the frontend", async (
   expect([site.imagesOf("app"), site.imagesOf("api")]).toEqual([["v1"], ["v1"]]);
 });
 
+test.for([120_000, 300_000])(
+  "a backend goes back soon, although another one waits %i ms between its replicas",
+  async (delayMs) => {
+    const api = { replicas: 4, update: { delayMs } };
+    const site = await running({ app: {}, api }, { ...needs("app"), replicas: 1 });
+    site.listen({ app: 0, api: 0 });
+    await site.serve(1);
+    site.web.image = "v2";
+    site.deploy({ app: "500", api: "v2" });
+    await site.serve(100);
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v1"], ["v1"]]);
+  },
+);
+
+test.for([
+  ["alone", "v1", "v2"],
+  ["with the frontend", "v2", "v1"],
+] as const)(
+  "a second release goes back during a frontend's update, if the first came %s",
+  async ([, joint, kept]) => {
+    const web = { ...needs("app"), replicas: 3, update: { delayMs: 200_000 } };
+    const site = await running({ app: {}, worker: {} }, web);
+    await site.untilQuiet();
+    site.web.image = "w2";
+    for (const app of [joint, "v2"]) {
+      site.deploy({ app, worker: app });
+      await site.serve(30);
+    }
+    site.deploy({ app: "500", worker: "500" });
+    await site.untilQuiet();
+    expect([site.imagesOf("app"), site.imagesOf("worker")]).toEqual([[kept], [kept]]);
+  },
+);
+
+test.for([
+  ["v2", "v2"],
+  ["500", "v1"],
+] as const)(
+  "a backend %s does not wait for a lost frontend that waits for it",
+  async ([app, kept]) => {
+    const site = await running({ app: {} }, { ...needs("app"), replicas: 1 });
+    site.web.image = "v2";
+    site.deploy({ app });
+    while (site.imagesOf("app").join() !== app) await site.serve(1);
+    for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} web`, "pulling");
+    for (const task of site.live("j")) if (task.service === "web") site.report(task, "failed");
+    await site.serve(20);
+    expect(site.shown?.state).not.toBe("running");
+    site.troubles.clear();
+    expect(await site.untilQuiet()).toBeLessThan(100);
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([[kept], [kept]]);
+  },
+);
+
+describe.for([
+  ["a progress deadline", { progressDeadlineMs: 900_000 }],
+  ["data", { ...needs("db"), volumes: [VOLUME] }],
+] as const)("a backend with %s", ([, app]) => {
+  test.for([
+    ["v1", 120, "v2"],
+    ["v2", 120, "v2"],
+    ["v2", Infinity, "v1"],
+  ] as const)("behind a frontend %s gives 503 for %s s", async ([web, slowS, kept]) => {
+    const site = await running({ app, db: {} });
+    const warmAtMs = site.now + 1_000 * slowS;
+    site.statusOf = () => (site.imagesOf("app").join() === "v2" && site.now < warmAtMs ? 503 : 200);
+    site.web.image = web;
+    site.deploy({ app: "v2" });
+    await site.untilQuiet();
+    await site.serve(10);
+    expect(site.imagesOf("app")).toEqual([kept]);
+  });
+});
+
 describe("an update is not blamed", () => {
   test("for the frontend of a later release", async () => {
     const site = await running();

@@ -29,16 +29,17 @@ interface Probe {
   readonly id: string;
   readonly task: Task;
   readonly route: Route;
-  /** The services on its way whose updates are still to come, and may make it answer. */
-  readonly updatedLater: readonly string[];
 }
 
 export interface BackendUpdate {
   readonly update: Rollout;
   /** Sent before the update, after a step, and when no old task runs any longer. */
   readonly probes: readonly Probe[];
-  /** The routes that should be served. Those whose frontend is down have no probe. */
-  readonly routes: readonly string[];
+  /**
+   * The routes that should be served. Those whose frontend is down have no probe. Each names the
+   * services on its way whose updates are still to come, and may make it answer.
+   */
+  readonly routes: readonly { readonly name: string; readonly updatedLater: readonly string[] }[];
   /** The step after which the old version serves, and has yet to answer. */
   readonly step: Task | undefined;
   /** Whether another service is down or is being updated, which explains a failed probe. */
@@ -59,11 +60,11 @@ export function backendUpdate(
   if (frontends.length === 0 || mayBeDatabase(job, service) || !hasIngress(state)) return null;
   const isExcused = isDisturbed(state, job, service);
   const probing = (of: readonly ServiceSpec[], afterIndex: number, step?: Task): BackendUpdate => {
-    const probes = of.flatMap((each) => {
+    const probes = of.flatMap((each) => probesOf(tasksOf(state, job, each), each, afterIndex));
+    const routes = of.flatMap((each) => {
       const updatedLater = laterUpdates(state, job, each, service);
-      return probesOf(tasksOf(state, job, each), each, afterIndex, updatedLater);
+      return probedRoutes(each).map((route) => ({ name: routeName(route), updatedLater }));
     });
-    const routes = of.flatMap(probedRoutes).map(routeName);
     return { update, probes, routes, step, isExcused };
   };
   if (update.answers === undefined) return probing(frontends, update.startedAtMs);
@@ -86,7 +87,6 @@ function probesOf(
   tasks: readonly Task[],
   frontend: ServiceSpec,
   afterIndex: number,
-  updatedLater: readonly string[],
 ): readonly Probe[] {
   return tasks
     .filter((task) => isLive(task) && task.state === "running")
@@ -94,7 +94,7 @@ function probesOf(
     .slice(0, PROBED_TASKS)
     .flatMap((task) =>
       probedRoutes(frontend).map((route) => {
-        return { id: probeId(task, routeName(route), afterIndex), task, route, updatedLater };
+        return { id: probeId(task, routeName(route), afterIndex), task, route };
       }),
     );
 }
@@ -134,7 +134,7 @@ function hasOldTasks(state: ClusterState, job: Job, service: ServiceSpec): boole
 
 /**
  * Names the frontend and the services between it and the backend, if they still have their old
- * versions. Those may not fit the new backend, and their updates may wait for the backend's.
+ * versions or are down. Those may not fit the new backend, and their updates may wait for its own.
  */
 function laterUpdates(
   state: ClusterState,
@@ -144,7 +144,10 @@ function laterUpdates(
 ): readonly string[] {
   return job.spec.services
     .filter((each) => openRollout(job, each.name)?.kind === "update")
-    .filter((each) => tasksOf(state, job, each).some((it) => isLive(it) && isOutdated(job, it)))
+    .filter((each) => {
+      const tasks = tasksOf(state, job, each).filter(isLive);
+      return !tasks.some(counts) || tasks.some((task) => isOutdated(job, task));
+    })
     .filter(
       (each) =>
         each === frontend ||

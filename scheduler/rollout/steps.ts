@@ -80,7 +80,7 @@ export interface StepContext {
   /** Null until this manager has asked the proxies. */
   readonly tallies: Tallies | null;
   readonly answers: AnswerFacts["answers"];
-  readonly judged: Pick<AnswerFacts, "update" | "step" | "isHeir">;
+  readonly judged: Pick<AnswerFacts, "update" | "step" | "isHeir" | "isBrokenByRelease">;
   readonly backend: BackendUpdate | null;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
@@ -452,7 +452,7 @@ class Replacements {
     if (standing.kind !== "passes") return true;
     const { needsUpdateOf = [] } = standing;
     if (same(needsUpdateOf, answers.needsUpdateOf ?? [])) return false;
-    this.#record({ ...answers, needsUpdateOf });
+    this.#record({ ...answers, needsUpdateOf, fromVersion: backend.update.from?.version });
     return true;
   }
 

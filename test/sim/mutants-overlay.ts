@@ -47,15 +47,15 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
     name: "the errors after a step count as an outage",
     focus: "site",
     file: "scheduler/rollout/answers.ts",
-    find: "return update?.answers?.afterStep?.hasAnswered === false;",
-    replace: "return false;",
+    find: "if (update.answers?.afterStep?.hasAnswered === false) return true;",
+    replace: "",
   },
   {
     rule: "decision 0134",
     name: "a bad backend stays when its frontend goes back",
     focus: "site",
     file: "state/apply/jobs/rollback-scope.ts",
-    find: "backends.includes(name) || ",
+    find: "isBackend || ",
     replace: "",
   },
   {

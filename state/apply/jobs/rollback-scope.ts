@@ -47,29 +47,46 @@ export function rollbackScope(
     job.builds?.some((each) => each.service === service.name) === true;
   const mayBeDatabase = (service: ServiceSpec): boolean =>
     writesData(service) && (needed.has(service.name) || !isOwnCode(service));
-  const follows = (service: ServiceSpec, leader: ServiceSpec): boolean =>
+  const follows = (service: ServiceSpec, leader: ServiceSpec, since: number): boolean =>
     [service, leader].every(hasDefaultAction) &&
     sharesImage(service, leader) &&
     !mayBeDatabase(service) &&
-    changedTogether(tables, job, [service.name, leader.name], version);
-  const leaders = new Set([cause, ...services.filter(({ name }) => scope.has(name))]);
-  // A set also visits the services that are added during the loop.
-  for (const leader of leaders) {
+    changedTogether(tables, job, [service.name, leader.name], since);
+  // Each leader has the version to which its followers go.
+  const leaders = new Map(
+    [cause, ...services.filter(({ name }) => scope.has(name))].map((each) => [each, version]),
+  );
+  // A map also visits the services that are added during the loop.
+  for (const [leader, since] of leaders) {
     const backends = dependentBackends(job, leader.name);
     for (const service of services) {
       const { name, dependsOn } = service;
-      if ((scope.get(name)?.version ?? Infinity) <= version) continue;
+      const isBackend = backends.includes(name);
+      const target = isBackend ? backendTarget(tables, job, [name, leader.name], since) : since;
+      if ((scope.get(name)?.version ?? Infinity) <= target) continue;
       const waits = scope.has(leader.name) && dependsOn.some((on) => on.service === leader.name);
-      const isTaken = backends.includes(name) || follows(service, leader);
+      const isTaken = isBackend || follows(service, leader, since);
       const earlier =
-        (isTaken ? earlierOf(tables, job, service, version) : null) ??
+        (isTaken ? earlierOf(tables, job, service, target) : null) ??
         (waits ? updatedFrom(job, name) : null);
       if (earlier === null) continue;
       scope.set(name, earlier);
-      leaders.add(service);
+      leaders.set(service, target);
     }
   }
   return scope;
+}
+
+/** A backend keeps the releases that it has had alone since its frontend's version `since`. */
+function backendTarget(
+  tables: Tables,
+  job: Job,
+  [backend, frontend]: readonly [string, string],
+  since: number,
+): number {
+  if (changedTogether(tables, job, [backend, frontend], since)) return since;
+  const { answers } = job.rollouts?.find(({ service }) => service === backend) ?? {};
+  return Math.max(since, answers?.fromVersion ?? since);
 }
 
 /** Returns the service as it was in `version`. Null if it cannot or need not go back there. */

@@ -26,6 +26,8 @@ export const releaseAnswersSchema = z.object({
   afterStep: since(5, z.object({ step: z.string(), hasAnswered: z.boolean() }).optional()),
   /** The services in whose old versions a route has failed since the update of this backend. */
   needsUpdateOf: since(5, z.array(z.string()).optional()),
+  /** The version to which the failure of one of these updates returns this backend. */
+  fromVersion: since(5, countSchema.optional()),
   /** For display: what a new task gives instead. */
   awaited: z
     .object({ slot: countSchema, route: z.string(), status, isOutage: z.boolean() })
