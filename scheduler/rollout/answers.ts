@@ -30,9 +30,10 @@ import {
 import { writesData } from "../../state/jobs/update-order.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSickMove } from "../../state/tasks/maintenance.ts";
-import { isLive, type Task } from "../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { tasksOf } from "../start-order.ts";
 import { verdictOn } from "./canary-verdict.ts";
+import { hasWaitedOut } from "./ports.ts";
 import { startOf } from "./trial.ts";
 
 /* Compares what the new tasks of a release answer with the old version. See decision 0134. */
@@ -273,17 +274,21 @@ function newBackends(job: Job, { service, from }: Rollout): readonly string[] {
   );
 }
 
-/** Whether a backend tries a task that does not wait for this update. It may mend the route. */
+/** Whether a backend's update is at work, and not waiting for this one. It may mend the route. */
 function awaitsBackend(cluster: ClusterState, job: Job, update: Rollout): boolean {
   const { spec, rollouts = [] } = job;
   return spec.services.some((service) => {
     const { state, answers } = rollouts.find((each) => each.service === service.name) ?? {};
     if (service.routes !== undefined || state !== "running" || !answers?.old.length) return false;
-    const isTried = tasksOf(cluster, job, service).some(
-      (it) => isLive(it) && it.trial !== undefined,
-    );
-    return isTried && !neededBy(spec, service).has(update.service);
+    return !neededBy(spec, service).has(update.service) && !isResting(cluster, job, service);
   });
+}
+
+/** Whether new tasks of the service serve, and no task is starting or draining. */
+function isResting(state: ClusterState, job: Job, service: ServiceSpec): boolean {
+  const tasks = tasksOf(state, job, service).filter((task) => !isTerminal(task.state));
+  const serves = (task: Task): boolean => isLive(task) && counts(task) && !hasWaitedOut(task);
+  return tasks.every(serves) && tasks.some((task) => !isOutdated(job, task));
 }
 
 /** Whether a failed probe has lasted too long. `isOverdue`: the progress deadline is over. */

@@ -1,7 +1,7 @@
 import { answerText, isFailure, type Probed } from "../../state/ingress/answers.ts";
 import { routeName } from "../../state/ingress/routes.ts";
 import { patienceMs } from "../../state/jobs/first-start.ts";
-import type { Rollout } from "../../state/jobs/rollout.ts";
+import { isOutdated, type Rollout } from "../../state/jobs/rollout.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import {
   type AnswerFacts,
@@ -19,7 +19,7 @@ import { startOf } from "./trial.ts";
 /** How long the first probes may hold an update. The manager may die before it has sent them. */
 const FIRST_PROBE_MS = 30_000;
 
-type Facts = Pick<AnswerFacts, "service" | "slots" | "answers" | "isDue">;
+type Facts = Pick<AnswerFacts, "job" | "service" | "slots" | "answers" | "isDue">;
 
 function probesOf({ probes }: BackendUpdate, route: string): BackendUpdate["probes"] {
   return probes.filter((probe) => routeName(probe.route) === route);
@@ -50,12 +50,22 @@ export function backendHistory(backend: BackendUpdate, facts: Facts): Rollout["a
       const status = each.map((it) => it.status).find((it) => it !== null && !isFailure(it));
       return status ? [[route, status] as const] : [];
     });
-    return { old };
+    const fromVersion = fitsOldFrontend(backend, facts) ? update.from?.version : undefined;
+    return { old, ...(fromVersion !== undefined && { fromVersion }) };
   }
-  const { old } = update.answers;
+  const { old, fromVersion } = update.answers;
   const hasAnswered = !old.some(([route]) => allFail(results.get(route) ?? []));
   if (!hasAnswered && isExcused) return undefined;
-  return { old, afterStep: { step: step.service, hasAnswered } };
+  const afterStep = { step: step.service, hasAnswered };
+  return { old, afterStep, ...(fromVersion !== undefined && { fromVersion }) };
+}
+
+/** Whether a frontend that is being updated answers in its old version too. */
+function fitsOldFrontend({ probes }: BackendUpdate, { job, answers }: Facts): boolean {
+  const results = probes
+    .filter(({ task }) => isOutdated(job, task))
+    .map(({ id }) => answers?.probes.get(id) ?? UNPROBED);
+  return results.length > 0 && results.every(({ status }) => status !== null && !isFailure(status));
 }
 
 /** Whether an old task must not stop yet, because nobody would know what it has answered. */

@@ -10,6 +10,14 @@ import { VisitedCluster } from "../../test/fixtures/visited-cluster.ts";
 type Changes = Partial<ServiceSpec>;
 type Status = (task: Task) => number;
 
+const STEP = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
+const MIGRATED = {
+  service: "migrate",
+  condition: "completed",
+  isRequired: true,
+  restarts: false,
+} as const;
+
 function needs(...names: string[]): Changes {
   const terms = { condition: "started", isRequired: true, restarts: false } as const;
   return { dependsOn: names.map((service) => ({ ...terms, service })) };
@@ -165,10 +173,7 @@ describe.for(["start-first", "stop-first"] as const)("after a migration, with %s
     ["breaks the old version too", 500, { state: "paused", conversion: expect.any(String) }],
     ["spares the old version", 200, { state: "done", kind: "rollback" }],
   ] as const)("that %s", async ([, status, outcome]) => {
-    const migrate = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
-    const terms = { condition: "completed", isRequired: true, restarts: false } as const;
-    const app = { dependsOn: [{ ...terms, service: "migrate" }], update: { order } };
-    const site = new Site({ app, migrate });
+    const site = new Site({ app: { dependsOn: [MIGRATED], update: { order } }, migrate: STEP });
     site.deploy({ migrate: "ends" });
     await site.serve(40);
     const isMigrated = () =>
@@ -267,9 +272,7 @@ test.for([
 });
 
 test("a backend stays if its old version does not fit the migrated data", async () => {
-  const migrate = { restart: { ...serviceSpec("a").restart, condition: "none" } } as const;
-  const terms = { condition: "completed", isRequired: true, restarts: false } as const;
-  const site = new Site({ app: { dependsOn: [{ ...terms, service: "migrate" }] }, migrate });
+  const site = new Site({ app: { dependsOn: [MIGRATED] }, migrate: STEP });
   site.deploy({ migrate: "ends" });
   await site.serve(40);
   const isMigrated = () =>
@@ -374,6 +377,27 @@ test.for([
     site.troubles.clear();
     expect(await site.untilQuiet()).toBeLessThan(100);
     expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([[kept], [kept]]);
+  },
+);
+
+test.for([2, 3, 5])(
+  "a rollback ends on a backend that fits the old one of %i frontends",
+  async (replicas) => {
+    const site = await running(
+      { app: {} },
+      { ...needs("app"), replicas, update: { delayMs: 200_000 } },
+    );
+    await site.untilQuiet();
+    site.statusOf = ({ spec }) =>
+      spec.image === "v1" && site.imagesOf("app").join() === "v2" ? 502 : site.statusOfApp();
+    site.web.image = "w2";
+    for (const app of ["v1", "v2"]) {
+      site.deploy({ app });
+      await site.serve(30);
+    }
+    site.deploy({ app: "500" });
+    await site.untilQuiet();
+    expect([site.imagesOf("web"), site.imagesOf("app")]).toEqual([["v1"], ["v1"]]);
   },
 );
 
@@ -507,6 +531,36 @@ describe("an update is not blamed", () => {
       "v3",
       "v2",
       "v2",
+    ]);
+  });
+
+  test.for([
+    ["waits for a step", { dependsOn: [MIGRATED] }, 0, 0],
+    ["opens its port late", {}, 200, 0],
+    ["drains its replicas", { replicas: 3 }, 0, 30_000],
+  ] as const)("for a new frontend, while another backend %s", async ([, api, lateS, drainMs]) => {
+    const site = new Site({ app: {}, api, migrate: STEP });
+    site.deploy({ migrate: "ends" });
+    site.listen({ app: 0, api: 0 });
+    await site.serve(40);
+    site.listen({ app: 0, api: lateS });
+    site.drainMs = drainMs;
+    const lags = (task: Task) =>
+      task.service === "api" && isUp(task) && (task.spec.image === "v1" || !task.listens?.length);
+    // A closed port gives a 502, and a 500 would be the backend's own failure.
+    const failure = lateS > 0 ? 502 : 500;
+    site.statusOf = () =>
+      site.imagesOf("app").includes("v2") && site.live("j").some(lags) ? failure : 200;
+    site.web.image = "w2";
+    for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} migrate`, "pulling");
+    site.deploy({ app: "v2", api: "a2", migrate: "ends-2" });
+    await site.serve(60);
+    site.troubles.clear();
+    await site.untilQuiet();
+    expect(["web", "app", "api"].flatMap((name) => site.imagesOf(name))).toEqual([
+      "w2",
+      "v2",
+      "a2",
     ]);
   });
 

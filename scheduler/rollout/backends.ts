@@ -18,7 +18,7 @@ import { isLive, type Task } from "../../state/tasks/task.ts";
 import { databasesOf, lacksDatabase } from "../databases.ts";
 import { wantedSlots } from "../slots.ts";
 import { tasksOf } from "../start-order.ts";
-import { comparedUpdate, hasIngress, lastStepOf, PROBED_TASKS } from "./answers.ts";
+import { comparedUpdate, hasIngress, lastStepOf } from "./answers.ts";
 
 /*
  * A backend has no route, and gets its requests from a frontend of its job that has one, such as
@@ -82,7 +82,10 @@ export function backendUpdate(
     : probing([], 0);
 }
 
-/** A frontend is probed whatever its health, because its check may ask the backend too. */
+/**
+ * A frontend is probed in its oldest and its newest task, whatever their health, because their
+ * check may ask the backend too.
+ */
 function probesOf(
   tasks: readonly Task[],
   frontend: ServiceSpec,
@@ -91,7 +94,8 @@ function probesOf(
   return tasks
     .filter((task) => isLive(task) && task.state === "running")
     .filter((task) => task.trial === undefined && !isPassive(task))
-    .slice(0, PROBED_TASKS)
+    .toSorted((a, b) => a.version - b.version)
+    .filter((_, at, all) => at === 0 || at === all.length - 1)
     .flatMap((task) =>
       probedRoutes(frontend).map((route) => {
         return { id: probeId(task, routeName(route), afterIndex), task, route };

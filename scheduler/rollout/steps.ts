@@ -452,7 +452,7 @@ class Replacements {
     if (standing.kind !== "passes") return true;
     const { needsUpdateOf = [] } = standing;
     if (same(needsUpdateOf, answers.needsUpdateOf ?? [])) return false;
-    this.#record({ ...answers, needsUpdateOf, fromVersion: backend.update.from?.version });
+    this.#record({ ...answers, needsUpdateOf });
     return true;
   }
 

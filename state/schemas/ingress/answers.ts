@@ -26,7 +26,7 @@ export const releaseAnswersSchema = z.object({
   afterStep: since(5, z.object({ step: z.string(), hasAnswered: z.boolean() }).optional()),
   /** The services in whose old versions a route has failed since the update of this backend. */
   needsUpdateOf: since(5, z.array(z.string()).optional()),
-  /** The version to which the failure of one of these updates returns this backend. */
+  /** The version before this backend's update, if the old frontend has answered with it. */
   fromVersion: since(5, countSchema.optional()),
   /** For display: what a new task gives instead. */
   awaited: z
