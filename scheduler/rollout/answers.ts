@@ -287,8 +287,8 @@ function awaitsBackend(cluster: ClusterState, job: Job, update: Rollout): boolea
 /** Whether new tasks of the service serve, and no task is starting or draining. */
 function isResting(state: ClusterState, job: Job, service: ServiceSpec): boolean {
   const tasks = tasksOf(state, job, service).filter((task) => !isTerminal(task.state));
-  const serves = (task: Task): boolean => isLive(task) && counts(task) && !hasWaitedOut(task);
-  return tasks.every(serves) && tasks.some((task) => !isOutdated(job, task));
+  const allServe = tasks.every((task) => isLive(task) && counts(task) && !hasWaitedOut(task));
+  return allServe && tasks.some((task) => !isOutdated(job, task));
 }
 
 /** Whether a failed probe has lasted too long. `isOverdue`: the progress deadline is over. */

@@ -545,12 +545,16 @@ describe("an update is not blamed", () => {
     await site.serve(40);
     site.listen({ app: 0, api: lateS });
     site.drainMs = drainMs;
-    const lags = (task: Task) =>
-      task.service === "api" && isUp(task) && (task.spec.image === "v1" || !task.listens?.length);
+    const lags = () =>
+      site
+        .live("j")
+        .some(
+          (it) =>
+            it.service === "api" && isUp(it) && (it.spec.image === "v1" || !it.listens?.length),
+        );
     // A closed port gives a 502, and a 500 would be the backend's own failure.
     const failure = lateS > 0 ? 502 : 500;
-    site.statusOf = () =>
-      site.imagesOf("app").includes("v2") && site.live("j").some(lags) ? failure : 200;
+    site.statusOf = () => (site.imagesOf("app").includes("v2") && lags() ? failure : 200);
     site.web.image = "w2";
     for (const { id } of site.state.nodes.values()) site.troubles.set(`${id} migrate`, "pulling");
     site.deploy({ app: "v2", api: "a2", migrate: "ends-2" });
