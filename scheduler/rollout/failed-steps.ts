@@ -34,7 +34,13 @@ export function stepFailure(
   const awaited = new Set(
     spec.services.flatMap((each) => (stopped.includes(each.name) ? [] : stepsOf(each))),
   );
-  for (const known of failedSteps) if (known.version === version) awaited.delete(known.step);
+  for (const known of failedSteps) {
+    // A user may have restarted the failed task. If the new one fails too, the record names that.
+    const newest = state.tasksOfSlot(job.name, known.step, known.slot).at(-1);
+    const isRestarted =
+      known.task !== undefined && newest !== undefined && newest.id !== known.task;
+    if (known.version === version && !isRestarted) awaited.delete(known.step);
+  }
   for (const step of spec.services.filter(({ name }) => awaited.has(name)))
     for (const slot of wantedSlots(state, job, step)) {
       const newest = state.tasksOfSlot(job.name, step.name, slot).at(-1);
