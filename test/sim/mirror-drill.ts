@@ -45,7 +45,13 @@ export class MirrorDrill {
   constructor(world: SimWorld) {
     const prng = new Prng(world.options.seed ^ 0x3144);
     [this.#world, this.#prng, this.#user] = [world, prng, new MirrorUser(world, prng)];
-    const isLost: MirrorWorld["isLost"] = (task) => this.#state.tasks.get(task)?.state === "lost";
+    // The log may drop the record of a lost task while its container is still stopping.
+    const lastStates = new Map<string, string>();
+    const isLost: MirrorWorld["isLost"] = (task) => {
+      const state = this.#state.tasks.get(task)?.state;
+      if (state !== undefined) lastStates.set(task, state);
+      return lastStates.get(task) === "lost";
+    };
     this.#around = { world, prng, ledger: this.#ledger, machines: this.#machines, isLost };
     this.#faults = new MirrorFaults(this.#around);
   }
