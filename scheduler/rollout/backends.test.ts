@@ -341,11 +341,11 @@ test.for([120_000, 300_000])(
 );
 
 test.for([
-  ["alone", "v1", "v2"],
-  ["with the frontend", "v2", "v1"],
+  ["alone", "v1"],
+  ["with the frontend", "v2"],
 ] as const)(
   "a second release goes back during a frontend's update, if the first came %s",
-  async ([, joint, kept]) => {
+  async ([, joint]) => {
     const web = { ...needs("app"), replicas: 3, update: { delayMs: 200_000 } };
     const site = await running({ app: {}, worker: {} }, web);
     await site.untilQuiet();
@@ -356,7 +356,7 @@ test.for([
     }
     site.deploy({ app: "500", worker: "500" });
     await site.untilQuiet();
-    expect([site.imagesOf("app"), site.imagesOf("worker")]).toEqual([[kept], [kept]]);
+    expect([site.imagesOf("app"), site.imagesOf("worker")]).toEqual([["v2"], ["v2"]]);
   },
 );
 

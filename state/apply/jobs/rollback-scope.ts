@@ -62,7 +62,7 @@ export function rollbackScope(
     for (const service of services) {
       const { name, dependsOn } = service;
       const isBackend = backends.includes(name);
-      const target = isBackend ? backendTarget(tables, job, [name, leader.name], since) : since;
+      const target = isBackend ? backendTarget(job, name, since) : since;
       if ((scope.get(name)?.version ?? Infinity) <= target) continue;
       const waits = scope.has(leader.name) && dependsOn.some((on) => on.service === leader.name);
       const isTaken = isBackend || follows(service, leader, since);
@@ -77,14 +77,8 @@ export function rollbackScope(
   return scope;
 }
 
-/** A backend keeps the releases that it has had alone since its frontend's version `since`. */
-function backendTarget(
-  tables: Tables,
-  job: Job,
-  [backend, frontend]: readonly [string, string],
-  since: number,
-): number {
-  if (changedTogether(tables, job, [backend, frontend], since)) return since;
+/** A backend keeps its last release with which the frontend's version `since` has answered. */
+function backendTarget(job: Job, backend: string, since: number): number {
   const { answers } = job.rollouts?.find(({ service }) => service === backend) ?? {};
   return Math.max(since, answers?.fromVersion ?? since);
 }
